@@ -1,5 +1,6 @@
 """The part of a page that shows the story of a job or a gang, and lists the jobs that were in its way."""
 
+from operator import itemgetter
 from typing import Final
 
 from fastapi import Request
@@ -7,11 +8,11 @@ from fastapi import Request
 from ganger.api.pages.frame import PageFrame
 from ganger.api.pages.paging import paginate
 from ganger.api.tenants.answers import make_visibility_predicate
+from ganger.audit.periods.blockers import Blockers
 from ganger.audit.story.reading import rows_of_story
 from ganger.audit.story.story import build_story_page
 from ganger.domain.kube.phrase import Ref
 from ganger.history.excerpt import Excerpt, ExcerptBound
-from ganger.why.doors.audit import Rivals
 from ganger.worker.cluster import Cluster
 
 ITEMS_PER_PAGE: Final = 100
@@ -30,12 +31,13 @@ async def render_story_part(
     def template_values() -> dict[str, object]:
         page.chosen |= {"story": str(after)} if after else {}
         excerpt = Excerpt(cluster, job, until=ExcerptBound(page.moment.now, page.position))
-        rivals, sees = Rivals(), make_visibility_predicate(request)
+        blockers, sees = Blockers(), make_visibility_predicate(request)
         story = build_story_page(
-            excerpt, after=after, limit=ITEMS_PER_PAGE, sees=sees, on_rivals=rivals.merge
+            excerpt, after=after, limit=ITEMS_PER_PAGE, sees=sees, on_blockers=blockers.merge
         )
-        earlier, overtakers = rivals.blockers_and_overtakers()
-        every = [*((each, False) for each in earlier), *((each, True) for each in overtakers)]
+        overtakers = {job for job, _ in blockers.rivals.overtakers}
+        every = sorted(((each, each in overtakers) for each in blockers.jobs), key=itemgetter(1))
+        victims = {each for period in (story.life.periods if story.life else ()) for each in period.victims}
         seen = [(each, came_later) for each, came_later in every if sees(each)]
         shown, pages = paginate(seen, after_rivals, RIVALS_PER_PAGE)
         texts = " ".join(item.text for item in story.items)
@@ -44,11 +46,15 @@ async def render_story_part(
             "rows": list(rows_of_story(story)),
             "opening": story.opening_lines(job, page.names.title(job.subject)),
             "after": after,
-            "named": [each for each, _ in seen if Ref.parse(each).key in texts],
+            "named": [
+                each
+                for each in (*blockers.jobs, *sorted(victims))
+                if sees(each) and Ref.parse(each).key in texts
+            ],
             "rivals": shown,
             "pages": pages,
             "hidden": len(every) - len(seen),
-            "is_cut_off": rivals.is_cut_off,
+            "is_cut_off": blockers.rivals.is_cut_off,
         }
 
     return await page.render_slow_part("story.html", template_values)

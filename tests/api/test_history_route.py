@@ -4,7 +4,6 @@ import pytest
 
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.times import SECOND
-from ganger.interpreting.findings.endless_jobs import RESTART_POLICY_ADVICE
 from ganger.worker.cycle_worker import Worker
 from support.objects.build import group, node, pod
 from support.running.api_world import GANGER_V1, GROUPS, Api
@@ -57,7 +56,7 @@ def test_story_view_groups_events_and_explains_the_wait_on_page_one(waited):
     assert (created["text"], bound["text"]) == ("120 Pods were created", "120 Pods were bound to n1")
     summary = first["findings"][0]["summary"]
     assert {"120", "117"} <= set(summary.split())
-    assert summary in page["summary"]
+    assert summary == page["life"]["periods"][0]["cause"]["summary"]
     assert page["summary"].endswith("waited 2m, and has run for at least 30s")
     assert first["text"].startswith("waited 2m")
     for fact in (
@@ -74,10 +73,7 @@ def test_story_view_groups_events_and_explains_the_wait_on_page_one(waited):
     then = waited.get(HISTORY.replace("history", f"why?deadline=0&at={first['position']}"))
     for cause, with_outlook in zip(first["findings"], then["findings"], strict=True):
         assert (cause["code"], cause["status"]) == (with_outlook["code"], with_outlook["status"])
-        assert cause["shortage"] == with_outlook["shortage"] | {"horizon": "now"}
-        with_outlook["clauses"].remove(*RESTART_POLICY_ADVICE)  # a wait that is over needs no advice
-        for clause, longer in zip(cause["clauses"][1:], with_outlook["clauses"][1:], strict=True):
-            assert longer.startswith(clause)
+        assert (cause["shortage"], cause["clauses"]) == (with_outlook["shortage"], with_outlook["clauses"])
     blamed = waited.get(HISTORY.replace("history", f"why?at={first['position']}"))["changes"]
     assert sorted(each["position"] for each in blamed) == [2, 3, 4]
     assert page["next"] is None
@@ -119,10 +115,10 @@ def test_a_gang_that_was_preempted_twenty_times_has_a_short_story(api):
         cluster.apply([pod(f"urgent-{each}", cpu="1", priorityClassName="high")])
         _wait(api, 60)
     texts = [each["text"] for each in api.get(f"{HISTORY}?view=story")["items"]]
-    assert len(texts) <= 10
+    assert len(texts) <= 11
     assert any(each.startswith("19 Pods were preempted by Pod/default/urgent-0, ") for each in texts)
     assert any(each.startswith("waited 18 times") and "18m in total" in each for each in texts)
-    assert "urgent-19" in texts[-1]
+    assert "urgent-19" in texts[-2]
 
 
 @pytest.mark.slow
@@ -146,7 +142,9 @@ def test_history_separates_recreated_objects_of_the_same_name_by_uid(api):
     assert page["summary"].endswith("waited 1m, and never started. It is the last of 3 with this name")
     assert _pages(api, "view=story&limit=3") == page["items"]
     assert _pages(api, "view=story&limit=3&order=newest", "before") == page["items"][::-1]
-    assert _pages(api, f"view=story&uid={uids[1]}") == page["items"][4:8]
+    second = _pages(api, f"view=story&uid={uids[1]}")
+    assert second[1].pop("briefWait").startswith("began to wait")  # its own summary has the length
+    assert second == page["items"][4:8]
     assert _pages(api, f"limit=3&uid={uids[1]}") == _pages(api, "")[4:8]
     code, _, message = api.refused("GET", f"{HISTORY}?uid=none-such")
     assert code == 404

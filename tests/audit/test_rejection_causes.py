@@ -47,6 +47,7 @@ def test_loss_of_a_node_begins_a_new_wait_although_the_words_stay(sqlite_store):
     rival = bound(pod("rival", cpu="16", restartPolicy="Never"), "large") | {"status": {"phase": "Running"}}
     record = Advising(sqlite_store, node("small", cpu="4"), large, rival, pod("big", cpu="9"))
     record.see(refused(pod("big", cpu="9"), lacks_cpu(2)))
+    record.clock.advance_to(record.clock.now() + 30 * SECOND)
     record.write([{"type": "DELETED", "object": each} for each in (rival, large)])
     record.see(refused(pod("big", cpu="9"), lacks_cpu(1)), after_us=60 * SECOND)
 

@@ -29,7 +29,7 @@ def owned(name, **spec):
 def counts_of_overtakers(live):
     """Return how many overtakers `why`, the story and the wide queue have."""
     cluster, rivals = live.cluster, Rivals()
-    build_story_page(Excerpt(cluster, Ref.parse(WAITING)), on_rivals=rivals.merge)
+    build_story_page(Excerpt(cluster, Ref.parse(WAITING)), on_blockers=lambda each: rivals.merge(each.rivals))
     (row,) = queue_listing_of(cluster, cluster.state, live.clock.now(), wide=True).waiters
     return len(live.why(WAITING).overtaken_by), len(rivals.overtakers), len(row.overtaken_by)
 

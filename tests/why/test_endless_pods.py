@@ -159,8 +159,7 @@ def test_answer_list_rejection_and_story_name_the_first_gang(two_gangs):
         assert "PodGroup/default/first" in cause.objects
         assert "restartPolicy" in cause.text
     assert rejection.cause.detail.startswith("PodGroup default/first is in the way")
-    assert wait.facts[-2].startswith("as of ")
-    assert wait.facts[-2].endswith(f"Z, {rejection.cause.detail}")
+    assert wait.findings[0].clauses == answered.findings[0].clauses
 
 
 def test_blame_calls_the_creation_of_pods_a_creation(two_gangs):

@@ -52,7 +52,7 @@ def test_a_failed_sweep_counts_the_pods_that_succeeded():
 def test_a_failure_is_no_change_of_size(tmp_path):
     failed = sweep(succeeded=3, failedIndexes="1,4", **condition("Failed", "FailedIndexes"))
     story = story_of(tmp_path, sweep(succeeded=3, failedIndexes="1"), failed)
-    assert story == ["Job train wants 1 Pod; not started", "Job train failed: FailedIndexes"]
+    assert story == ["Job train wants 1 Pod", "Job train failed: FailedIndexes"]
 
 
 def test_the_story_tells_a_time_without_pods(tmp_path):
@@ -60,7 +60,7 @@ def test_the_story_tells_a_time_without_pods(tmp_path):
     assert story == [
         "Job train wants 2 Pods",
         "Job train wants 0 Pods",
-        "Job train wants 4 Pods; not started",
+        "Job train wants 4 Pods; is waiting: ganger cannot tell whether it has Pods",
     ]
 
 

@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 from ganger.audit.periods.blockers import Blockers
 from ganger.audit.periods.examination import Examination, case_in
 from ganger.audit.periods.items import PeriodActivity
+from ganger.audit.periods.rest_of_tree import lasting_changes_of_tree, root_above
 from ganger.audit.periods.sweep import BURST_US, Sweep
 from ganger.audit.periods.turns import WaitTurns, reasons_of
 from ganger.audit.periods.victims import reported_victims, victims_of_attempts
@@ -28,7 +29,8 @@ from ganger.history.history import MAX_PAUSE_US
 from ganger.history.lives import ObjectLife
 from ganger.history.logged_rejections import LoggedRejection, RejectionReader
 from ganger.history.times.moments import Moment
-from ganger.interpreting.findings.finding import Outlook, Stage
+from ganger.interpreting.findings.codes import Trait
+from ganger.interpreting.findings.finding import Effect, Finding, Outlook, Stage
 from ganger.interpreting.workloads.lives.ending import LifeState
 from ganger.interpreting.workloads.lives.runs import Activity, JobLife, SteadyPeriod
 from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
@@ -164,7 +166,12 @@ class JobOutline:
 
     def _own_events(self) -> list[OwnEvent]:
         reasons = {at: reasons_of(each) for each in self._rejections for at in each.events}
-        events = (each for each in self._history.events if each.type not in _NO_TURNS)
+        events = {each for each in self._history.events if each.type not in _NO_TURNS}
+        if (root := root_above(self.excerpt, self._history.events)) is not None:
+            first = self._history.events[0].position
+            events.update(
+                each for each in lasting_changes_of_tree(self.excerpt, root) if each.position > first
+            )
         return sorted(OwnEvent(each.position, each.at, reasons.get(each.position)) for each in events)
 
     def _uncut_periods(self) -> Iterator[Period]:
@@ -254,13 +261,20 @@ def _activity_of(period: SteadyPeriod) -> PeriodActivity:
     return PeriodActivity.RUNNING if period.activity is Activity.RUNS else PeriodActivity.SUSPENDED
 
 
+def _lacks_quota(cause: Finding) -> bool:
+    """A job that waits behind another lacks nothing itself, and its cause names that job."""
+    if cause.stage is not Stage.QUEUE or cause.has(Trait.BEHIND_OTHERS):
+        return False
+    return cause.is_contention or cause.is_unmodelled or cause.status is Effect.WAITS
+
+
 def _add_rivals_in_queues(jobs: Sequence[JobOutline], every: Sequence[JobPeriods], sweep: Sweep) -> None:
     """Give each wait for quota its rivals. Kueue's ledger reads the log itself, up to the end of the wait."""
     waits = [
         (found.position, job, period)
         for job, periods in zip(jobs, every, strict=True)
         for period in periods.periods
-        if (found := period.examination) is not None and found.findings[0].stage is Stage.QUEUE
+        if (found := period.examination) is not None and _lacks_quota(found.findings[0])
     ]
     for position, job, period in sorted(waits, key=lambda each: each[0]):
         until = job.excerpt.end_time if period.until is None else period.until

@@ -13,8 +13,8 @@ from ganger.audit.story.past_job import PastJob
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.objects import Pod
 from ganger.history.followed_pods import lives_of_pods
+from ganger.history.times.moments import Moment
 from ganger.interpreting.findings.changes import Change
-from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT
 from ganger.why.case.case import Case
 from ganger.why.doors.audit import Release
@@ -26,7 +26,7 @@ Placement: TypeAlias = Mapping[str, Sequence[Pod]]
 """By node, the Pods that a job has there, as they were just before its start. Empty if that is not known."""
 
 
-def placement_at(start: StoredEvent, past: PastJob, *, since: int) -> Placement:
+def placement_at(start: Moment, past: PastJob, *, since: int) -> Placement:
     """Return the nodes that a job got after the time `since`, and has with its `start`.
 
     A tree starts as a whole, so all its Pods count.
@@ -39,7 +39,8 @@ def placement_at(start: StoredEvent, past: PastJob, *, since: int) -> Placement:
         pods |= {pod.uid: pod for pod in case.state.pending_pods_of(case.unit.entity)}
     log = case.cluster.log
     # An attempt places its Pods at once. Another scheduler may need long to bind all Pods of a large gang.
-    until = log.position_at(start.at) if start.type == ATTEMPT else log.head().position
+    is_attempt = any(each.type == ATTEMPT for each in log.search_positions([start.position]))
+    until = log.position_at(start.now) if is_attempt else log.head().position
     lives = lives_of_pods(case.cluster, (pod.key for pod in pods.values()), until)
     placement = defaultdict(list)
     for uid, pod in pods.items():

@@ -6,8 +6,9 @@ between those. A recorder ends a batch at any moment, so there a batch lasts unt
 a Pod never join a run of the Pod that it replaces, unless they repeat a result in a row.
 """
 
+from bisect import bisect
 from collections import Counter
-from collections.abc import Callable, Container, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache, cached_property
 from typing import Final, NamedTuple
@@ -86,8 +87,7 @@ class EventRun:
     `settled` is the position of the run's last event within its first batch. `found` has a scheduling
     attempt's findings. `change` describes what happened to a read-only object. `objects` has each payload's
     subject, and how many objects have had that name so far. `spared` has the Pods whose eviction was
-    cancelled. `is_held_back` marks the deletion of groups that did not go at once. `is_of_others`
-    marks a change elsewhere in the subject's tree, which matters only if it changes the cause of a wait.
+    cancelled. `is_held_back` marks the deletion of groups that did not go at once.
     `ends_nominations` marks Pods that lost their nominated nodes without an attempt of their own.
     """
 
@@ -98,7 +98,6 @@ class EventRun:
     found: ev.GroupAttempted | None
     change: ObservedChange | None
     is_of_subject: bool
-    is_of_others: bool = False
     ends_nominations: bool = False
     is_held_back: bool = False
     payloads: list[ev.Payload] = field(default_factory=list)
@@ -141,6 +140,12 @@ class EventRun:
                 )
 
     @property
+    def is_refusal(self) -> bool:
+        """Return True if the events can say why the job waits."""
+        is_end = self.lifecycle_change in (LifecycleChange.EVICTED, LifecycleChange.ENDED)
+        return self.is_blocking_event and not (is_end or self.reports_failed_pod or self.is_bookkeeping)
+
+    @property
     def is_scheduler_or_queue_refusal(self) -> bool:
         return self.is_blocking_event and isinstance(self.payloads[0], ev.GroupAttempted | ev.VerdictObserved)
 
@@ -174,11 +179,6 @@ class EventRun:
                 return None if self.change is None else self.change.turn
 
     @property
-    def is_success(self) -> bool:
-        has_ended = self.lifecycle_change is LifecycleChange.ENDED
-        return has_ended and isinstance(self.payloads[0], ev.ObjectObserved) and not self.is_blocking_event
-
-    @property
     def preemptors(self) -> list[Ref]:
         by = [Ref.parse(each.preemptor) for each in self.payloads if isinstance(each, ev.PodEvicted)]
         return by if self.change is None else list(self.change.preemptors)
@@ -208,17 +208,6 @@ class EventRun:
                 return self.lifecycle_change in (LifecycleChange.MINOR, LifecycleChange.RECOVERED)
 
     @property
-    def deletes_or_ends_objects(self) -> bool:
-        first = self.payloads[0]
-        is_marked = isinstance(first, ev.PodUpdated | ev.Updated) and first.deletion is not None
-        return not self.is_of_others and (
-            is_marked
-            or (isinstance(first, ev.PodUpdated) and not self.is_bookkeeping)
-            or isinstance(first, ev.Deleted | ev.PodDeleted)
-            or self.lifecycle_change is LifecycleChange.ENDED
-        )
-
-    @property
     def is_described_by_count(self) -> bool:
         """Return True if several such events are summarized as a count, like `3 Pods were created`."""
         return self.change is None and self._split_event_type_name is not None
@@ -227,8 +216,6 @@ class EventRun:
     def similarity_key(self) -> Hashable:
         """Return a key shared by runs that say the same, apart from the Pods and the figures of a refusal."""
         first = self.payloads[0]
-        if self.is_of_others:
-            return self.first.type
         if self.change is not None and not self.change.said:
             return self.first.type, self.change.text
         if self.lifecycle_change is not None:
@@ -343,9 +330,12 @@ def group_into_runs(
     events: Iterable[StoredEvent],
     subject: str,
     pod_changes: Mapping[int, PodChange],
-    of_others: Container[StoredEvent],
+    cuts: Sequence[int],
 ) -> list[EventRun]:
-    """Group an object's events into runs of similar events, ordered by their first event."""
+    """Group an object's events into runs of similar events, ordered by their first event.
+
+    A result that is repeated after one of the positions `cuts` begins another run.
+    """
     findings_at = cache(lambda position: require_attempt_payload(cluster.event(position)))
     changes, is_observed = ObservedChangeDescriber(subject, cluster), cluster.state.observed is not None
     own, runs = log_subject_of_job(Ref.parse(subject)), list[EventRun]()
@@ -357,7 +347,7 @@ def group_into_runs(
     versions = ObjectVersions(subject, None)
     is_only_recorded = find_recorded_kind(Ref.parse(subject).kind) is not None
     last_batch, last_at, generations = 0, 0, Generations()
-    attempt_batch = 0
+    attempt_batch = period = 0
     run: EventRun | None = None
     for stored in events:
         payload, batch = (
@@ -367,6 +357,9 @@ def group_into_runs(
         if batch != last_batch and not (is_observed and stored.at - last_at <= PAUSE_US):
             in_batch.clear()
             generations = Generations()
+        if bisect(cuts, stored.position) != period:
+            period = bisect(cuts, stored.position)
+            in_row.clear()
         last_batch, last_at = batch, stored.at
         findings = None
         if isinstance(payload, ev.GroupAttempted):
@@ -394,12 +387,7 @@ def group_into_runs(
             in_row.get(source),
             (stored.type, result, generations.generation_of(payload, pod_change), about == own),
         )
-        if stored in of_others:
-            run = EventRun(
-                stored, stored, batch, stored.position, None, None, is_of_subject=False, is_of_others=True
-            )
-            runs.append(run)
-        elif earlier is not None and earlier[0] == result:
+        if earlier is not None and earlier[0] == result:
             run = earlier[1]
         elif earlier is None and alike in in_batch and (change is None or source is not None):
             run = in_batch[alike]

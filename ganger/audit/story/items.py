@@ -61,7 +61,7 @@ class StoryItem(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     type: str
     """The type of the first event, such as `GroupAttempted`."""
     count: int
-    """How many events the item summarizes."""
+    """How many events the item summarizes. 0 for a wait that began without an event of the job."""
     text: str
     """What happened, in words."""
     lines: tuple[str, ...] | UnsetType = UNSET
@@ -77,7 +77,7 @@ class StoryItem(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     details: str | UnsetType = UNSET
     """For a wait, the words of its first rejection, and the names of some jobs that were in its way."""
     findings: tuple[ShownFinding, ...] | UnsetType = UNSET
-    """For a wait or a failure, what `why` finds when it has settled. Empty if that time was pruned."""
+    """For a wait or a failure, what `why` finds at its beginning. Empty if ganger cannot tell."""
 
     @property
     def facts(self) -> tuple[str, ...]:

@@ -43,10 +43,11 @@ def _brief_lines(item: StoryItem) -> list[StoryLine]:
 
 def _details_of(item: StoryItem, summary: str) -> Iterator[StoryLine]:
     """Yield what the lines lack of the main finding, and of the scheduler's message."""
-    for finding in (item.findings or ())[:1]:
-        for fact in (finding.summary, *finding.further_clauses):
-            if fact not in item.text and fact not in summary:
-                yield StoryLine(LineKind.DETAIL, fact)
+    if item.findings:
+        cause, *details = item.findings[0].summary, *item.findings[0].further_clauses
+        if not any(kind.is_wait for kind in item.kinds):  # the line of a wait has its cause
+            details = [] if cause in summary else [cause, *details]
+        yield from (StoryLine(LineKind.DETAIL, each) for each in details if each not in item.text)
     if item.message and item.message not in item.text:
         yield StoryLine(LineKind.QUOTE, f"first attempt: {item.message}")
 

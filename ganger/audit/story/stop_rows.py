@@ -27,18 +27,18 @@ def stops_by_step(
     If no step shows that event, the stop goes to a step that follows at once, or else to the step before.
     A step with repeats stands at its first round, so it gets no stop that would precede an earlier stop.
     """
-    runs = [(run, step) for step in steps for each in (step, *step.repeats) for run in each.runs]
+    runs = [(run, step) for step in steps for each in step.rounds for run in each.runs]
     runs.sort(key=lambda each: each[0].first.position)
-    first_rounds = [(step.runs[0], step) for step in steps]
+    first_rounds = [(step.runs[0], step) for step in steps if step.runs]
     by_step: dict[StoryStep, list[NumberedStop]] = {}
     previous = 0
     for number, stop in enumerate(stops, 1):
         if not runs or (after and stop.position <= after):
             continue
         step = _step_of(stop, runs)
-        if step.first_event.position < previous:
+        if step.position < previous:
             step = _step_of(stop, [each for each in first_rounds if each[0].first.position >= previous])
-        previous = step.first_event.position
+        previous = step.position
         by_step.setdefault(step, []).append(NumberedStop(number, stop))
     return by_step
 

@@ -6,9 +6,10 @@ from typing import Final
 
 from msgspec import UNSET
 
+from ganger.audit.periods.blockers import Blockers
 from ganger.audit.periods.items import Life
 from ganger.audit.periods.wording import render_life
-from ganger.audit.story.item_texts import build_story_item
+from ganger.audit.story.item_texts import build_story_item, type_of_step
 from ganger.audit.story.items import LineKind, StoryItem, StoryPage
 from ganger.audit.story.past_job import PastJob
 from ganger.audit.story.standing import describe_standing
@@ -27,7 +28,7 @@ from ganger.interpreting.findings.stops import JobStops
 from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader
 from ganger.interpreting.workloads.jobs.registry import REPEATING_KINDS
 from ganger.store.skipped_damage import skipping_damage
-from ganger.why.doors.audit import Rivals, render_stops
+from ganger.why.doors.audit import render_stops
 
 _JOB: Final = BatchJobReader.declared
 
@@ -42,12 +43,12 @@ def build_story_page(
     types: Collection[str] = (),
     newest_first: bool = False,
     sees: Callable[[str], bool] = always_visible,
-    on_rivals: Callable[[Rivals], None] = lambda _: None,
+    on_blockers: Callable[[Blockers], None] = lambda _: None,
 ) -> StoryPage:
     """Return one page of a job's summarized history, optionally filtered by event type.
 
-    Items are built from the whole excerpt, so paging does not change them. The callback `on_rivals` gets the
-    competing jobs of each wait, including those hidden from the user.
+    Items are built from the whole excerpt, so paging does not change them. The callback `on_blockers` gets
+    the jobs that were in the way in each period of `life`, including those hidden from the user.
     """
     past, audience = PastJob(excerpt), Audience(excerpt.ref.namespace, sees)
     every: dict[int, tuple[StoryStep, ObjectLife] | StoryItem] = {}
@@ -62,25 +63,27 @@ def build_story_page(
         beyond = [] if limit is None else page_positions()[limit : limit + 1]
         is_off_page = any(last < each if newest_first else first > each for each in beyond)
         if last > after and (before is None or first < before) and not is_off_page:
-            steps = past.runs_and_steps_of(life, excerpt.position_before_start)[1]
+            steps = past.runs_and_steps_of(life)[1]
             every |= {
-                step.first_event.position: (step, life)
+                step.position: (step, life)
                 for step in steps
-                if not types or step.main_run.first.type in types
+                if not types or type_of_step(step, past) in types
             }
     every |= {gap.position: gap for gap in _recording_gap_items(past) if not types or gap.type in types}
     page = (every[position] for position in page_positions()[:limit])
+    has_life = bool(excerpt.object_lifetimes and past.can_run)
+    summary = _story_summary(past, past.stops_of(excerpt.object_lifetimes[-1]), audience) if has_life else ""
     items = tuple(
-        each if isinstance(each, StoryItem) else build_story_item(*each, past, audience, on_rivals)
+        each if isinstance(each, StoryItem) else build_story_item(*each, past, audience, summary)
         for each in page
     )
     following = items[-1].position if len(items) < len(page_positions()) else None
-    if not (excerpt.object_lifetimes and past.can_run):
+    if not has_life:
         return StoryPage(items=items, next=following, notes=damage_notes() or UNSET)
     stops = past.stops_of(excerpt.object_lifetimes[-1])
     return StoryPage(
-        summary=_story_summary(past, stops, audience),
-        life=_life_of_newest(past, audience),
+        summary=summary,
+        life=_life_of_newest(past, audience, on_blockers),
         items=items,
         next=following,
         stops=render_stops(stops, audience),
@@ -88,18 +91,23 @@ def build_story_page(
     )
 
 
-def _life_of_newest(past: PastJob, audience: Audience) -> Life | None:
+def _life_of_newest(
+    past: PastJob, audience: Audience, on_blockers: Callable[[Blockers], None]
+) -> Life | None:
     """A CronJob has no life of its own: each of its Jobs has one."""
     if past.excerpt.ref.kind in REPEATING_KINDS:
         return None
-    return render_life(past.periods_of(past.excerpt.object_lifetimes[-1]), audience)
+    job = past.periods_of(past.excerpt.object_lifetimes[-1])
+    for period in job.periods:
+        on_blockers(period.blockers)
+    return render_life(job, audience)
 
 
 def _recording_gap_items(past: PastJob) -> Iterator[StoryItem]:
     """Yield one story item for all earlier recording gaps together, then one for the last gap."""
     gaps, lives = past.excerpt.recording_gaps(), past.excerpt.object_lifetimes
     if gaps and lives:
-        runs, _ = past.runs_and_steps_of(lives[-1], past.excerpt.position_before_start)
+        runs, _ = past.runs_and_steps_of(lives[-1])
         if (end := final_event(runs, lives[-1].deletion)) is not None:
             gaps = [gap for gap in gaps if gap.position <= end.position]
     for alike in filter(None, (gaps[:-1], gaps[-1:])):

@@ -19,13 +19,13 @@ from ganger.domain.errors import PluginError
 from ganger.domain.kube.phrase import Ref, refs_in
 from ganger.domain.kube.times import SECOND
 from ganger.history.recent_versions import RecentVersions
+from ganger.history.times.moments import Moment
 from ganger.history.writes import Write, read_writes
 from ganger.interpreting.describing.operations import join_changes
 from ganger.interpreting.describing.recoveries import is_improvement, is_worsening
 from ganger.interpreting.findings.changes import Action, Change, Operation
 from ganger.interpreting.findings.finding import Finding
 from ganger.interpreting.workloads.lives.pod_life import LOG_DELAY_US
-from ganger.store.chain import StoredEvent
 from ganger.why.blame.undoing import OBJECT_ACTIONS, UndoneCopies
 from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
@@ -41,12 +41,12 @@ _MAX_TESTED_RELEASES: Final = 5
 
 
 class EndedWait(NamedTuple):
-    """A wait that had its `cause` at the event `since`. `has_passed`: the job then passed that stage."""
+    """A wait that had its `cause` at `since`. `has_passed`: the job then passed that stage."""
 
     cause: Finding
-    since: StoredEvent
+    since: Moment
     last_refused_at: int
-    end: StoredEvent
+    end: Moment
     has_passed: bool
 
 
@@ -59,7 +59,7 @@ def operations_that_ended(
         return []
     named = {*wait.cause.objects, *refs_in(wait.cause.facts)}
     positions = range(max(wait.since.position, past.first_state) + 1, wait.end.position)
-    since = wait.since.at - LOG_DELAY_US  # a creationTimestamp is older than its event
+    since = wait.since.now - LOG_DELAY_US  # a creationTimestamp is older than its event
     versions = RecentVersions(
         last.cluster.log, last.state, last.now, lambda: None, since, positions=positions
     )
@@ -67,7 +67,7 @@ def operations_that_ended(
     writes = [each for each in all_writes if each.at >= wait.last_refused_at - STALE_REFUSAL_US]
     if not writes:
         return []
-    if not _is_blocked(wait, past, wait.end.position - 1, wait.end.at):
+    if not _is_blocked(wait, past, wait.end.position - 1, wait.end.now):
         changes = _changes_that_unblocked(wait, past, writes)
     elif wait.has_passed:
         nodes = {Ref("Node", "", each) for each in placement or usable_nodes}
@@ -87,9 +87,9 @@ def operations_that_ended(
 def job_that_unblocked(wait: EndedWait, past: PastJob, releases: Sequence[Release]) -> str | None:
     """Return the job with whose end the obstacle went away; None if that was none of the last `releases`."""
     for release in sorted(releases, reverse=True)[:_MAX_TESTED_RELEASES]:
-        if _is_blocked(wait, past, release.position, wait.end.at):
+        if _is_blocked(wait, past, release.position, wait.end.now):
             return None
-        if _is_blocked(wait, past, release.position - 1, wait.end.at):
+        if _is_blocked(wait, past, release.position - 1, wait.end.now):
             return release.job
     return None
 
@@ -119,7 +119,7 @@ def _needed_with(
     testable = [each for each in likely if each.kind != "Node" or each.ref.name not in occupied]
     if unused:  # the job may have preferred a node that came later
         testable += _later_changes_of_nodes(operations, joined, placement.keys() - occupied)
-    copies = UndoneCopies(replace(case, now=wait.end.at), [*unused, *testable])
+    copies = UndoneCopies(replace(case, now=wait.end.now), [*unused, *testable])
 
     def is_blocked_without(changes: list[Change]) -> bool:
         copy = copies.case_without(changes)
@@ -181,7 +181,7 @@ def _last_helpful_changes(
     wait: EndedWait, writes: Sequence[Write], concerned: Collection[Ref]
 ) -> list[Change]:
     for write in reversed(writes):
-        if wait.end.at - write.at > LONGEST_REACTION_US:
+        if wait.end.now - write.at > LONGEST_REACTION_US:
             break
         if helpful := [each for each in write.changes if each.ref in concerned and _can_help(each)]:
             return helpful

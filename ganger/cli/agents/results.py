@@ -8,6 +8,7 @@ from typing import Any, Final, Literal
 
 from pydantic import Field
 
+from ganger.audit.periods.items import Life, LifePeriod, PeriodCause
 from ganger.audit.story.items import StoryItem
 from ganger.changes.items import Changes, HurtJob, ListedOperation
 from ganger.cli.agents.shared_fields import Shared, ToolData, view_of
@@ -191,8 +192,34 @@ class HistoryStep(ToolData):
     cause: ToolFinding | None = Field(None, description="The main cause at that time, for a rejection.")
 
 
+@view_of(PeriodCause)
+class ToolPeriodCause(ToolData):
+    code: Shared
+    outlook: Shared
+    summary: Shared
+
+
+@view_of(LifePeriod)
+class ToolPeriod(ToolData):
+    since: Shared
+    until: Shared = None
+    cause: Shared = None
+    blockers: Shared = Field([], description="The first jobs that were in its way, the longest first.")
+    victims: Shared = Field([], description="The first jobs that it preempted.")
+
+
+@view_of(Life)
+class ToolLife(ToolData):
+    state: Shared
+    waited_seconds: Shared
+    ran_seconds: Shared
+    longest_waits: list[ToolPeriod] = Field([])
+    notes: Shared = Field([])
+
+
 class HistoryAnswer(ToolAnswer):
     summary: str = Field("", description="How long it has waited and run.")
+    life: ToolLife | None = None
     items: list[HistoryStep] = Field(description="The newest is first.")
 
 

@@ -18,6 +18,7 @@ from ganger.cli.agents.name_hints import format_closest_names, suggesting_waitin
 from ganger.cli.agents.source import ServedSource, ToolCallContext
 from ganger.cli.agents.views import (
     changes_result_fields,
+    life_fields,
     pending_job_fields,
     quota_queue_fields,
     report_result_fields,
@@ -251,6 +252,7 @@ class Tools:
         fields = {
             "notes": [_ONE_MOMENT] if call.has_no_history else list(page.notes or ()),
             "summary": " ".join(page.opening_lines(asked)),
+            "life": page.life and life_fields(page.life),
             "items": map(story_item_fields, page.items),
         }
         return _build_tool_result(call, results.HistoryAnswer, fields, max_kb, next_page)

@@ -1,11 +1,13 @@
 """Converts the answers of the commands to the fields of the MCP tools' results. Nothing here judges."""
 
 from collections.abc import Callable, Iterable, Iterator
+from heapq import nlargest
 from typing import Final
 
 from msgspec import to_builtins
 from msgspec.structs import replace
 
+from ganger.audit.periods.items import Life, PeriodActivity
 from ganger.audit.story.items import StoryItem
 from ganger.changes.items import Changes, ListedOperation
 from ganger.changes.wording import (
@@ -23,7 +25,9 @@ from ganger.cli.agents.results import (
     ReportAnswer,
     Said,
     ToolEffect,
+    ToolLife,
     ToolOperation,
+    ToolPeriod,
     ToolQueue,
     ToolSubmission,
     ToolVictims,
@@ -37,6 +41,7 @@ from ganger.cli.text.stop_lines import all_stop_lines
 from ganger.cli.text.whatif import describe_start_shift, kueue_admission_lines, warning_sentences
 from ganger.cli.text.whatif_headline import summary_line
 from ganger.domain import events as ev
+from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.quota.listing import QuotaJob, QuotaQueue
 from ganger.report.summary import summary_sentences
 from ganger.report.totals import Report, ReportGroup
@@ -60,6 +65,7 @@ from ganger.why.waiting.overview_items import UnstartedJob
 
 _MAX_CAPACITY_USERS: Final = 5
 _MAX_STOPS: Final = 5
+_MAX_WAITS: Final = 3
 _QUOTING_EVENT_TYPES: Final = tuple(
     each.__name__ for each in (ev.BindingFailed, ev.NotUnderstood, ev.ObjectObserved, ev.VerdictObserved)
 )
@@ -103,6 +109,20 @@ def _remedy_search_notes(explanation: Explanation) -> Iterator[str]:
 
 def pending_job_fields(each: UnstartedJob) -> Fields:
     return PendingJob.fields_of(each, cause=each.findings[0])
+
+
+def life_fields(life: Life) -> Fields:
+    """Keep the totals and the longest waits, so that the size does not depend on the job's age."""
+    waits = [each for each in life.periods if each.activity is PeriodActivity.WAITING]
+    ended = {each: parse_rfc3339(each.until) - parse_rfc3339(each.since) for each in waits if each.until}
+    present = life.waited_seconds * SECOND - sum(ended.values())
+    longest = [
+        ToolPeriod.fields_of(
+            each, blockers=each.blockers[:_MAX_CAPACITY_USERS], victims=each.victims[:_MAX_CAPACITY_USERS]
+        )
+        for each in nlargest(_MAX_WAITS, waits, key=lambda each: ended.get(each, present))
+    ]
+    return ToolLife.fields_of(life, longest_waits=longest)
 
 
 def story_item_fields(item: StoryItem) -> Fields:

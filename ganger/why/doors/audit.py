@@ -1,11 +1,12 @@
 """What the story of a job asks about its past: the causes, the jobs in the way, and the changes to blame."""
 
+from collections.abc import Iterable
+
 from msgspec import structs
 
 from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.errors import PluginError
 from ganger.interpreting.findings.changes import Blame
-from ganger.interpreting.findings.endless_jobs import EndlessJobs
 from ganger.interpreting.findings.finding import Finding, Outlook
 from ganger.store.errors import DamagedEvent
 from ganger.store.skipped_damage import skip_or_raise
@@ -31,9 +32,7 @@ __all__ = [
     "NodeRivals",
     "Release",
     "Rivals",
-    "find_endless_jobs",
     "findings_and_outlook",
-    "findings_as_shown",
     "findings_with_holders",
     "jobs_owning_pods",
     "render_stops",
@@ -41,6 +40,7 @@ __all__ = [
     "rivals_on_nodes",
     "search_for_changes",
     "spare_quota",
+    "with_all_holders",
 ]
 
 
@@ -65,23 +65,14 @@ def search_for_changes(case: Case, findings: list[Finding]) -> Blame:
 
 def findings_with_holders(case: Case) -> list[Finding]:
     """Run all checks, and name in each shortage the jobs that hold the room."""
-    return [with_holders(case, each, Occupants(case)) for each in findings_of(case)]
+    return with_all_holders(case, findings_of(case))
 
 
-def findings_as_shown(case: Case, findings: list[Finding]) -> list[Finding]:
-    """Return `findings` as `why` shows them: a job that cannot start gets its lasting cause first."""
-    shown, _ = shown_findings_and_prospect(case, findings)
-    return shown
+def with_all_holders(case: Case, findings: Iterable[Finding]) -> list[Finding]:
+    return [with_holders(case, each, Occupants(case)) for each in findings]
 
 
 def findings_and_outlook(case: Case, findings: list[Finding]) -> tuple[list[Finding], Outlook | None]:
     """Return `findings` as `why` shows them, and the outlook unless the job has started."""
     shown, prospect = shown_findings_and_prospect(case, findings)
     return shown, None if prospect is None else prospect.outlook
-
-
-def find_endless_jobs(case: Case, findings: list[Finding]) -> EndlessJobs | None:
-    """Return the endless jobs that keep the job stuck, or None. Few stories need to load this search."""
-    from ganger.why.outlook.endless_in_the_way import endless_jobs_in_the_way
-
-    return endless_jobs_in_the_way(case, findings)

@@ -171,5 +171,5 @@ def test_preemptor_of_equal_priority_is_in_the_way_but_does_not_overtake(tmp_pat
             change["object"]["spec"]["priority"] = 0
     rivals = []
     with observed(tmp_path, changes) as cluster:
-        build_story_page(Excerpt(cluster, Ref("Job", "default", "batch")), on_rivals=rivals.append)
-    assert rivals[-1].blockers_and_overtakers() == (["Job/default/urgent"], [])
+        build_story_page(Excerpt(cluster, Ref("Job", "default", "batch")), on_blockers=rivals.append)
+    assert rivals[-1].rivals.blockers_and_overtakers() == (["Job/default/urgent"], [])

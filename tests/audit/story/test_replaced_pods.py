@@ -67,8 +67,8 @@ def test_story_groups_pods_replaced_one_by_one_into_one_row(tmp_path):
 
 def test_a_preempted_job_waits_until_its_pods_are_replaced(tmp_path):
     db, later = new_job("StatefulSet", "db", replicas=1, template=TEMPLATE), node("later")
-    db["metadata"]["creationTimestamp"] = "2026-06-01T00:00:00Z"
-    later["metadata"]["creationTimestamp"] = "2026-06-01T00:10:00Z"
+    db["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z"
+    later["metadata"]["creationTimestamp"] = "2026-01-01T00:10:00Z"
     changes = pod_changes(db, "db-0", "old", "n0", {"phase": "Running"})
     target = {"type": "DisruptionTarget", "status": "True", "reason": "PreemptionByScheduler"}
     for change, phase in (("MODIFIED", "Running"), ("MODIFIED", "Failed"), ("DELETED", "Failed")):
@@ -79,8 +79,9 @@ def test_a_preempted_job_waits_until_its_pods_are_replaced(tmp_path):
     assert rest == [
         "Pod db-0 is Failed",
         (
-            "Pod db-0 deleted from n0; has waited at least 10m: "
+            "Pod db-0 deleted from n0; waited 5m1s. Cause at the time: "
             "statefulset-controller has not created its Pod; "
-            "as of 2026-06-01T00:10:00Z, ganger found no cause in the objects that it read"
+            "has waited at least 4m59s since 2026-01-01T00:05:01Z: "
+            "the same cause as before, but waiting will not help"
         ),
     ]

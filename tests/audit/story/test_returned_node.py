@@ -30,5 +30,7 @@ def test_a_job_runs_again_when_its_node_is_back(sqlite_store):
     cluster = Cluster.open(sqlite_store, "default", clock=VirtualClock(0))
     story = build_story_page(Excerpt(cluster, Ref("Job", "team", "train")))
     standing, times = story.summary.splitlines()
-    assert standing.startswith("is running. Its longest wait lasted 1m. ")
+    assert standing == "is running."
+    assert story.items[-1].facts[0].startswith("waited 1m. ")
+    assert story.items[-1].facts[-1] == "then its node was ready again"
     assert times == "It has run for at least 30m, and waited 1m after its first start"

@@ -42,7 +42,7 @@ def test_a_wait_that_has_ended_is_told_as_why_told_it(sqlite_store):
     record.write({"type": "DELETED", "object": each} for each in servers)
     see(*(bound(each, "n") for each in workers), after_us=SECOND)
 
-    (wait,) = (each for each in build_story_page(Excerpt(record.cluster, JOB)).items if each.findings)
+    wait, _ = (each for each in build_story_page(Excerpt(record.cluster, JOB)).items if each.findings)
 
     assert wait.findings[0].text == told.findings[0].text
     assert told.changes[0].summary in wait.text

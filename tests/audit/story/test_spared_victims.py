@@ -9,7 +9,7 @@ from support.running.staged_failures import StagedFailures
 
 def preemptions(staged, **how):
     items = build_story_page(Excerpt(staged.world.cluster, Ref("Job", "blue", "low")), **how).items
-    return [each.text for each in items if each.type == "PodEvicted"]
+    return ["; ".join(each.facts[:2]) for each in items if each.type == "PodEvicted"]
 
 
 def test_story_distinguishes_called_off_preemption_from_real_one(sqlite_store):

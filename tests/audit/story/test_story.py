@@ -37,7 +37,7 @@ def test_story_has_one_row_per_phase_of_gang_lifecycle(world):
     assert world.texts() == [
         "It waited 3m30s, and ran for 3m20s",
         "created: gang, minCount 3; waited 30s. Cause at the time: no Pod names it as its group",
-        "3 Pods were created (over 2m); waited 2m. Cause at the time: it needs 3 Pods, and only 2 exist",
+        "3 Pods were created (over 2m); waited 2m. Cause at the time: it needs 3 Pods, and only 1 exists",
         (
             "waited 1m. Cause at the time: it needs 3 nodes with 1 cpu, and there is only 1; 1 rejection; "
             "it started after node m was created"
@@ -54,7 +54,7 @@ def test_the_first_line_has_the_standing_and_the_cause_that_matters(world):
     assert world.story().opening_lines(Ref.parse(GANG))[0] == f"PodGroup default/g cannot start: {cause}."
     world.apply(node("m", cpu="1"), wait=5)
     standing = world.story().summary.splitlines()[0]
-    assert standing == f"is running. Its longest wait lasted 1m. Cause at the time: {cause}."
+    assert standing == "is running."
 
 
 def test_wait_row_names_jobs_that_overtook_gang_or_used_its_room(world):
@@ -66,8 +66,8 @@ def test_wait_row_names_jobs_that_overtook_gang_or_used_its_room(world):
     world.delete(POD, "long", wait=50)
     world.delete(POD, "last", wait=30)
     assert world.texts()[3] == (
-        "waited 19m10s. Cause at the time: it needs capacity for 2 Pods with 1 cpu each, and only 1 fits; "
-        "3 rejections; 2 later jobs started first; "
+        "waited 19m10s. Cause at the time: it needs capacity for 2 Pods with 1 cpu each, "
+        "and only 1 will fit at best; 3 rejections; 2 later jobs started first; "
         "Pod long used the needed resources longest (16m40s); it started after Pod last freed capacity"
     )
 
@@ -86,10 +86,7 @@ def test_a_refused_gang_that_loses_a_pod_waits_for_another_cause(world):
     world.apply(node("n", cpu="1"), group("g", 2), member("a"), member("b"), wait=100)
     world.delete(POD, "b", wait=500)
     assert world.texts()[3:] == [
-        (
-            "waited 1m40s. Cause at the time: it needs 2 nodes with 1 cpu, and there is only 1; "
-            "1 rejection; then the cause changed"
-        ),
+        ("waited 1m40s. Cause at the time: it needs 2 nodes with 1 cpu, and there is only 1; 1 rejection"),
         "Pod b deleted; has waited at least 8m20s: it needs 2 Pods, and only 1 exists",
     ]
 
@@ -100,11 +97,11 @@ def test_scheduling_gates_are_a_wait_also_before_the_group_exists(world):
     world.apply(member("a"), wait=5)
     assert world.texts()[:3] == [
         "It waited 1m20s, and has run for at least 5s",
-        "Pod a created; waited 20s. Cause at the time: it still has the scheduling gate example.com/hold",
         (
-            "created: gang, minCount 1; waited 1m. Cause at the time: "
-            "its Pod still has the scheduling gate example.com/hold; then the gates were removed"
+            "Pod a created; waited 1m20s. Cause at the time: "
+            "it still has the scheduling gate example.com/hold; then the gates were removed"
         ),
+        "created: gang, minCount 1",
     ]
 
 
@@ -172,17 +169,16 @@ def test_story_splits_waits_without_attempt_by_cause(world):
     )
 
 
-def test_an_endless_pod_that_came_after_the_attempt_has_a_line_with_its_time(world):
+def test_an_endless_pod_that_came_after_the_attempt_begins_another_wait(world):
     world.apply(node("n", cpu="2"), pod("holder", cpu="1", restartPolicy="Never"), wait=10)
     world.apply(group("g", 2), member("a"), member("b"), wait=50)
     world.apply(pod("latecomer", cpu="1", node="n"))
     world.delete(POD, "holder", wait=60)
-    wait = world.story().items[-1]
-    assert "latecomer" not in wait.findings[0].text
-    assert wait.facts[-2:] == (
-        ("as of 2026-01-01T00:02:00Z, Pod default/latecomer is in the way, and runs until it is deleted"),
-        "a Pod finishes by itself only with restartPolicy Never or OnFailure",
-    )
+    *_, first, second = world.story().items
+    assert "latecomer" not in first.findings[0].text
+    assert first.text.startswith("waited 50s. ")
+    assert (second.time, second.count) == ("2026-01-01T00:01:00.000000Z", 1)
+    assert "Pod latecomer (1), which runs until it is deleted" in second.findings[0].text
 
 
 def test_a_pod_is_not_blamed_for_the_gate_of_another_member(world):
@@ -231,8 +227,8 @@ def test_a_wait_whose_beginning_was_pruned_is_one_wait(world):
     summary, *rows = world.texts()
     (wait,) = (each for each in rows if "rejection" in each)
     assert wait.startswith(
-        "waited at least 2m. Cause at the time: "
-        "it needs capacity for 3 Pods with 1 cpu each, and only 1 fits; at least "
+        "waited 3m since 2026-01-01T00:00:01Z. Cause at the time: "
+        "it needs capacity for 3 Pods with 1 cpu each, and only 1 will fit at best; at least "
     )
     assert "The log has only some of the events before" in summary
 

@@ -156,7 +156,9 @@ def test_pods_are_created_after_a_change_of_their_quota(tmp_path, changes, words
     )
     created = thing("Pod", "train-0", spec=spec_of({"cpu": "2"}))
     created["metadata"] |= {"ownerReferences": [owner], "creationTimestamp": "2026-01-01T00:01:00Z"}
-    watch = [*added(node("n"), quota("1", "1"), train, warning), *changes, *added(node("m"), created)]
+    later = node("later")
+    later["metadata"]["creationTimestamp"] = "2026-01-01T00:00:59Z"
+    watch = [*added(node("n"), quota("1", "1"), train, warning, later), *changes, *added(node("m"), created)]
     with observed(tmp_path, watch) as cluster:
         assert endings(cluster, "Job/team/train") == [
             f"its Pods were created after ResourceQuota cap {words}"

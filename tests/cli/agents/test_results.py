@@ -76,6 +76,7 @@ def defaults() -> dict[str, Any]:
         (RECORD, "why", {"name": "podgroup/nightly"}, "why podgroup/nightly -n lab", ""),
         (LENT, "pending", {}, "why -A", "total causes"),
         (RECORD, "history", {"name": "node/n2"}, "history node/n2 --story", ""),
+        (RECORD, "history", {"name": "podgroup/nightly"}, "history podgroup/nightly -n lab --story", "cause"),
         (RECORD, "changes", {}, "changes", "hurt"),
         (LENT, "quota", {}, "quota", "total amounts"),
         (LENT, "whatif", {"drain": ["h100-1"]}, "whatif --drain h100-1", "admissions warnings"),
@@ -111,7 +112,8 @@ def _rearranged_lists(tool: str, printed: dict[str, Any]) -> dict[str, Any]:
         case "pending":
             return {"items": [each | {"cause": each["findings"][0]} for each in printed["items"]]}
         case "history":
-            return {"items": printed["items"][::-1]}
+            life = printed["life"] and printed["life"] | {"longestWaits": printed["life"]["periods"]}
+            return {"items": printed["items"][::-1], "life": life}
         case "changes":
             return {"items": printed["operations"]}
         case "quota":

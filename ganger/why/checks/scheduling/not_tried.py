@@ -111,7 +111,8 @@ def _empty_group_findings(case: Case, unit: SchedulingUnit) -> Iterator[Finding]
     why = "no Pod names it as its group"
     if is_workload_admitted(case):
         why = "Kueue has admitted it, but no job was found that owns this Workload and would create its Pods"
-    yield _not_tried_finding(unit, Code.SCHEDULING_MINIMUM, (why,))
+    # A group without Pods waits for another cause than one with too few.
+    yield replace(_not_tried_finding(unit, Code.SCHEDULING_MINIMUM, (why,)), members=(case.ref,))
 
 
 def _why_not_attempted_finding(case: Case, unit: SchedulingUnit) -> Finding:
