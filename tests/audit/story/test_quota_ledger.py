@@ -154,7 +154,7 @@ def test_an_older_job_with_a_new_workload_did_not_overtake(record):
             "vision/pretrain-bj4pg",
             "ClusterQueue vision lost the borrowingLimit of 8 nvidia.com/gpu in flavor h100",
         ),
-        ("vision/urgent-l6l82", "a Job in another namespace freed quota"),
+        ("vision/urgent-l6l82", "its victims had stopped"),
     ],
 )
 def test_a_tenant_reads_what_ended_its_wait(record, job, ending):
@@ -163,3 +163,4 @@ def test_a_tenant_reads_what_ended_its_wait(record, job, ending):
     facts = [fact for each in story.items for fact in each.facts]
     assert f"it was admitted after {ending}" in facts
     assert set(re.findall(r"\b(nlp|speech|vision)/", " ".join(facts))) <= {ref.namespace}
+    assert ("it preempted a Job in another namespace" in facts) == ("victims" in ending)
