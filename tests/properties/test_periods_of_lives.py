@@ -136,7 +136,7 @@ def play(world, random, steps):
         pods = sorted(key.partition("/")[2] for key in world.cluster.state.pods)
         action = "gang" if step < 2 else random.choice(["gang", "notebook", "node", "loss", "loss", "member"])
         if action == "gang":
-            gang, size = f"g{next(names)}", random.randint(2, 3)
+            gang, size = f"g{next(names)}", random.randint(2, 3) if step else 3  # the next gang must wait
             templates[gang] = random.choice(world.priorities)
             world.apply(group(gang, size, **templates[gang]), *(member(gang) for _ in range(size)))
         elif action == "notebook":

@@ -67,7 +67,8 @@ class Exposure(NamedTuple):
         allocatable, used = state.nodes.facts(node).allocatable, state.nodes.used(node)
         return any(
             all(
-                used.get(name, 0) + amount <= allocatable.get(name, amount) for name, amount in shape.requests
+                used.get(name, 0) + int(amount) <= int(allocatable.get(name, amount))
+                for name, amount in shape.requests
             )
             for shape in self.shapes
         )
