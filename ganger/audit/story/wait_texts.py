@@ -49,7 +49,8 @@ class WaitWriter:
             self.rivals.merge(wait.period.blockers.rivals)
         found = self._wait.period.examination
         self.cause = "" if found is None else audience.render(found.summary)
-        before = self._wait.previous and self._wait.previous.period.examination
+        previous = self._wait.previous
+        before = None if previous is None else previous.period.examination
         if found is not None and before is not None and audience.render(before.summary) == self.cause:
             helps = "will not help" if found.outlook is Outlook.STUCK else "may help"
             self.cause = f"the same cause as before, but waiting {helps}"
