@@ -1,5 +1,6 @@
 """Looks up the past of a story: the job's periods, its steps, and its Case at a moment."""
 
+from bisect import bisect, bisect_left
 from contextlib import suppress
 from functools import partial
 from typing import Final
@@ -163,7 +164,7 @@ class PastJob:
         examine_refusal = partial(self._examine_refusal, {})
         waits = WaitFinder(runs, job, examine_refusal, life.deletion, end).waits()
         for wait in (each for each in waits if each.is_spare):
-            within = (each for each in events if wait.runs[0].first <= each <= wait.runs[-1].last)
+            within = events[bisect_left(events, wait.runs[0].first) : bisect(events, wait.runs[-1].last)]
             wait.period.victims = {job: None for _, job in victims_of_attempts(excerpt.cluster, within)}
         return runs, build_steps(
             runs, [each for each in waits if each.runs or each.period.position > after], end
