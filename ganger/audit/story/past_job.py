@@ -39,11 +39,11 @@ from ganger.why.doors.audit import (
     MAX_FOLLOWED_EVENTS,
     Rivals,
     findings_and_outlook,
+    findings_as_shown,
     findings_with_holders,
     rivals_in_kueue,
     rivals_on_nodes,
     search_for_changes,
-    with_all_holders,
 )
 from ganger.worker.cluster import Cluster
 
@@ -219,7 +219,7 @@ class PastJob:
             and (case := self.case_at(found.position)) is not None
         ):
             with suppress(PluginError), left_out_if_unreadable():  # the blame of the wait reports the plugin
-                return with_all_holders(as_its_attempt_saw_it(case), found.findings)
+                return findings_as_shown(as_its_attempt_saw_it(case))
         return list(found.findings)
 
     def present_cause(self) -> tuple[Finding | None, bool]:

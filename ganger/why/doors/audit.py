@@ -1,7 +1,5 @@
 """What the story of a job asks about its past: the causes, the jobs in the way, and the changes to blame."""
 
-from collections.abc import Iterable
-
 from msgspec import structs
 
 from ganger.counterfactuals.search_budget import SearchBudget
@@ -11,6 +9,7 @@ from ganger.interpreting.findings.finding import Finding, Outlook
 from ganger.store.errors import DamagedEvent
 from ganger.store.skipped_damage import skip_or_raise
 from ganger.why.answer.concluding import shown_findings_and_prospect
+from ganger.why.answer.outlook import with_holders_of_shortages
 from ganger.why.answer.shown_stops import render_stops
 from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
@@ -33,6 +32,7 @@ __all__ = [
     "Release",
     "Rivals",
     "findings_and_outlook",
+    "findings_as_shown",
     "findings_with_holders",
     "jobs_owning_pods",
     "render_stops",
@@ -40,7 +40,6 @@ __all__ = [
     "rivals_on_nodes",
     "search_for_changes",
     "spare_quota",
-    "with_all_holders",
 ]
 
 
@@ -65,11 +64,13 @@ def search_for_changes(case: Case, findings: list[Finding]) -> Blame:
 
 def findings_with_holders(case: Case) -> list[Finding]:
     """Run all checks, and name in each shortage the jobs that hold the room."""
-    return with_all_holders(case, findings_of(case))
+    return [with_holders(case, each, Occupants(case)) for each in findings_of(case)]
 
 
-def with_all_holders(case: Case, findings: Iterable[Finding]) -> list[Finding]:
-    return [with_holders(case, each, Occupants(case)) for each in findings]
+def findings_as_shown(case: Case) -> list[Finding]:
+    """Return the findings with the figures and the holders that `why` shows."""
+    shown, _ = shown_findings_and_prospect(case, with_holders_of_shortages(case, findings_of(case)))
+    return shown
 
 
 def findings_and_outlook(case: Case, findings: list[Finding]) -> tuple[list[Finding], Outlook | None]:

@@ -9,6 +9,7 @@ from ganger.audit.periods.wording import render_life
 from ganger.audit.rejection_causes.waits import WaitExaminer
 from ganger.audit.rejections import RejectionFilter, find_rejections
 from ganger.audit.story.past_job import PastJob
+from ganger.audit.story.story import build_story_page
 from ganger.domain.kube.phrase import Audience, Ref
 from ganger.history.change_ranges import ChangeRanges
 from ganger.history.excerpt import Excerpt
@@ -112,6 +113,20 @@ def test_preemptor_waits_only_for_its_victim_whose_name_a_tenant_does_not_see(li
     assert hidden.periods[0].blockers == hidden.periods[0].victims == ("Pod/(hidden)/(hidden)",)
     assert "victim'" not in repr(hidden)
     assert "other/" not in repr(hidden)
+
+
+def test_period_story_and_why_name_one_best_rack(live):
+    live.apply(*(node(name, gpu=8, labels={"rack": name[0]}) for name in ("a1", "a2", "b1", "b2")))
+    live.apply(
+        pod("notebook", gpu=1, node="a1", restartPolicy="Always"), job("x", node="b1"), job("y", node="b2")
+    )
+    in_one_rack = group("g", 2, schedulingConstraints={"topology": [{"key": "rack"}]})
+    live.apply(in_one_rack, *gang("g", 2)[1:]).wait(60)
+
+    story = build_story_page(Excerpt(live.cluster, Ref.parse("PodGroup/default/g")))
+
+    said = live.why("PodGroup/default/g").findings[0].summary
+    assert story.life.periods[0].cause.summary == story.items[-1].findings[0].summary == said
 
 
 def test_other_pools_and_passing_jobs_cause_no_examination(live, examined):
