@@ -88,7 +88,7 @@ def _command(container: Any, volumes: Path) -> list[str]:
     words = [*json.loads(LAST["ENTRYPOINT"]), *arguments(container, volumes)]
     for old, new in ((r"=0\.0\.0\.0", "=127.0.0.1"), (r"port=\d+", "port=0"), ("=kubernetes", f"={tokens}")):
         words = [re.sub(old, new, word) for word in words]
-    return words
+    return [word for word in words if not word.startswith("--token-audience=")]  # only a review has one
 
 
 @contextmanager
