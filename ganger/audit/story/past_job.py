@@ -22,6 +22,7 @@ from ganger.history.excerpt import Excerpt
 from ganger.history.followed_job import FollowedJob
 from ganger.history.group_origins import GroupOrigins
 from ganger.history.lives import ObjectLife
+from ganger.history.preemptors import preemptors_in
 from ganger.history.stops import stops_of_job
 from ganger.history.times.moments import Moment
 from ganger.interpreting.findings.changes import Blame
@@ -109,7 +110,11 @@ class PastJob:
 
     def periods_of(self, life: ObjectLife) -> JobPeriods:
         if life not in self._periods:
-            self._periods[life] = periods_of_job(self.excerpt, life, self.job_life(life))
+            job = self._periods[life] = periods_of_job(self.excerpt, life, self.job_life(life))
+            for period in (each for each in job.periods if each.blockers.rivals.overtakers):
+                until = period.since + job.length(period)
+                earlier = (stop for stop in self.stops_of(life).stops if stop.at <= until)
+                period.blockers.rivals.exclude_from_overtakers(preemptors_in(earlier))
         return self._periods[life]
 
     def stops_of(self, life: ObjectLife) -> JobStops:

@@ -11,11 +11,13 @@ from ganger.audit.rejections import RejectionFilter, find_rejections
 from ganger.audit.story.past_job import PastJob
 from ganger.audit.story.story import build_story_page
 from ganger.domain.kube.phrase import Audience, Ref
+from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.history.change_ranges import ChangeRanges
 from ganger.history.excerpt import Excerpt
 from ganger.testing.manifests import priority_class
 from support.objects.build import group, node, pod
 from support.paths import DATA
+from support.running.advising import Advising, bound, refused
 from support.running.live_cluster import Live
 
 GPU_POLICY = {
@@ -185,3 +187,66 @@ def test_record_names_the_victim_of_another_program_once(file, name, victim):
     with ganger.open(DATA / "recordings/clusters/foreign" / file) as cluster:
         periods = cluster.story(name).life.periods
     assert [job for each in periods for job in each.victims] == [victim]
+
+
+def test_preemptor_that_starts_late_has_not_overtaken_its_victim(sqlite_store):
+    record = Advising(sqlite_store, node("n1", gpu=8), node("n2", gpu=8))
+
+    def create(*objects):
+        for each in objects:
+            each["metadata"].setdefault("creationTimestamp", rfc3339(record.clock.now()))
+            each["metadata"]["uid"] = each["metadata"]["name"]
+        record.see(*objects, after_us=0)
+        record.see(after_us=60 * SECOND)
+
+    running = {"status": {"phase": "Running"}}
+    victim, preemptor = bound(job("g-0", group="g"), "n1") | running, job("u-0", group="u")
+    report = {
+        "apiVersion": "v1",
+        "kind": "Event",
+        "metadata": {"name": "g-0.1", "namespace": "default"},
+        "involvedObject": {"kind": "Pod", "namespace": "default", "name": "g-0", "uid": "g-0"},
+        "type": "Normal",
+        "reason": "Preempted",
+        "message": "Preempted by pod u-0 on node n1",
+    }
+    spare = (refused(job(name, group="g")) for name in ("g-1", "g-2"))
+    create(group("g", 2), victim, bound(job("g-3", group="g"), "n2") | running, *spare)
+    create(group("u", 1), preemptor, report)
+    record.write({"type": "DELETED", "object": each} for each in (victim, job("g-3", group="g")))
+    create(bound(job("other"), "n2") | running)
+    create(bound(preemptor, "n1") | running)
+    create(node("without-gpus"))
+
+    story = build_story_page(Excerpt(record.cluster, Ref.parse("PodGroup/default/g")))
+
+    assert story.stops[-1].preemptor == "PodGroup/default/u"
+    assert story.life.periods[-1].blockers == ("Pod/default/other", "PodGroup/default/u")
+    assert not [each.text for each in story.items if "later job" in each.text]
+
+
+def test_room_that_a_scheduler_leaves_unused_cuts_a_wait(sqlite_store):
+    holder = bound(job("holder"), "n1") | {"status": {"phase": "Running"}}
+    record = Advising(sqlite_store, node("n1", gpu=8), holder)
+    record.see(refused(job("p"), "0/1 nodes are available: 1 Insufficient nvidia.com/gpu."))
+    record.see(after_us=600 * SECOND)
+    record.write([{"type": "DELETED", "object": holder}])
+    record.see(node("without-gpus"), after_us=7_200 * SECOND)
+
+    life = build_story_page(Excerpt(record.cluster, Ref.parse("Pod/default/p"))).life
+
+    assert causes(life) == [("scheduling.resources", "waiting"), ("scheduling.fitsNow", "waiting")]
+    assert life.periods[1].since == "2026-01-01T00:10:03.000000Z"
+
+
+def test_time_alone_cuts_the_wait_for_a_scheduler_that_never_answers(sqlite_store):
+    record = Advising(sqlite_store, node("n1", gpu=8))
+    waiting = job("p", schedulerName="absent")
+    waiting["metadata"]["creationTimestamp"] = rfc3339(record.clock.now())
+    record.see(waiting, after_us=0)
+    record.see(node("without-gpus"), after_us=7_200 * SECOND)
+
+    life = build_story_page(Excerpt(record.cluster, Ref.parse("Pod/default/p"))).life
+
+    assert causes(life) == [("scheduling.noScheduler", "waiting"), ("scheduling.noScheduler", "unknown")]
+    assert life.periods[1].since == "2026-01-01T00:05:01.000000Z"
