@@ -33,6 +33,9 @@ NODES = [f"n{number}" for number in range(4)]
 QUIET_S = 1_500
 CONFIGURATION = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
 GATES = ("scheduling.minimum", "scheduling.missingGroup")
+ACTIONS = ("gang", "notebook", "node", "loss", "loss", "member")
+OPENING = ("gang", "gang", "cordon", "uncordon")
+"""The second gang waits. It becomes stuck, although no scheduler tries it, and then it waits again."""
 
 
 def gpu_node(name, *, is_cordoned=False):
@@ -134,7 +137,7 @@ def play(world, random, steps):
 
     for step in range(steps):
         pods = sorted(key.partition("/")[2] for key in world.cluster.state.pods)
-        action = "gang" if step < 2 else random.choice(["gang", "notebook", "node", "loss", "loss", "member"])
+        action = OPENING[step] if step < len(OPENING) else random.choice(ACTIONS)
         if action == "gang":
             gang, size = f"g{next(names)}", random.randint(2, 3) if step else 3  # the next gang must wait
             templates[gang] = random.choice(world.priorities)
@@ -143,6 +146,8 @@ def play(world, random, steps):
             world.apply(pod(f"notebook-{next(names)}", gpu=8, restartPolicy="Always"))
         elif action == "node":
             world.apply(gpu_node(random.choice(NODES), is_cordoned=random.random() < 0.6))
+        elif action in ("cordon", "uncordon"):
+            world.apply(*(gpu_node(name, is_cordoned=action == "cordon") for name in NODES[1:]))
         elif action == "member":
             world.apply(member(random.choice(sorted(templates))))
         elif pods:
@@ -197,7 +202,7 @@ def victims_in_log(cluster, gang):
 def test_periods_agree_with_the_model_and_with_why(tmp_path, kind, policy, seed):
     with closing(open_new_store(tmp_path / "log.db")) as store:
         world = kind(store, policy)
-        quiet_times = play(world, Random(seed), steps=12)
+        quiet_times = play(world, Random(seed), steps=14)
         cluster = world.cluster
         rejections = find_rejections(cluster, RejectionFilter(), examiner=WaitExaminer(cluster)).items
         counts = Counter(each.gang for each in rejections)
