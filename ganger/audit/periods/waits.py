@@ -30,6 +30,7 @@ from ganger.domain.state.state import State
 from ganger.history.history import MAX_PAUSE_US
 from ganger.history.times.decisions import end_of_decision
 from ganger.history.times.moments import Moment
+from ganger.interpreting.findings.codes import Code
 from ganger.store.errors import DamagedEvent
 from ganger.store.skipped_damage import left_out_if_unreadable, skip_or_raise
 from ganger.why.case.case import Case
@@ -227,6 +228,8 @@ class _Cutter:
         """Begin a part at `turn` if the cause is new, and return whether it is."""
         parts = self.parts
         if parts and _is_same_cause(parts[-1].examination, found):
+            if found is not None and found.code == Code.SCHEDULING_MINIMUM and not self._wait.is_over:
+                parts[-1].examination = found  # a wait that lasts must count the Pods that exist now
             return False
         if parts and turn.now - parts[-1].first.now < BURST_US:  # that cause did not outlast its burst
             turn, self._search = parts.pop().first, None

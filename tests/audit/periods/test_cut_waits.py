@@ -80,6 +80,16 @@ def test_endless_pod_cuts_a_wait_without_an_attempt(live):
     assert (life.state, life.waited_seconds, life.ran_seconds) == ("waiting", 1200, 0)
 
 
+def test_lasting_wait_for_pods_counts_those_that_exist_now(live):
+    own_group, first, second, _ = gang("g", 3)
+    live.apply(own_group, first).wait(60)
+    live.apply(second).wait(60)
+
+    (period,) = life_of(live, "PodGroup/default/g").periods
+
+    assert period.cause.summary == "it needs 3 Pods, and only 2 exist"
+
+
 def test_rejection_after_an_endless_pod_has_its_own_outlook(live):
     live.apply(job("long", gpu=4, node="n1"), job("short", 900, gpu=4, node="n1"), *gang("g", 2)).wait(600)
     live.apply(pod("notebook", gpu=1, restartPolicy="Always", node="n2")).wait(600)
