@@ -135,7 +135,7 @@ def as_its_attempt_saw_it(case: Case) -> Case:
     cluster, position = case.cluster, case.state.position
     start = cluster.log.position_before_start()
     entity = None if case.unit is None else case.unit.entity
-    if entity is None or not start <= entity.snapshot < position - 1:
+    if entity is None or not entity.attempts or not start <= entity.snapshot < position - 1:
         return case
     first = start_of_decision(cluster.log, position)
     if first is None or entity.snapshot == first - 1:
