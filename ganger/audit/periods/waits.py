@@ -305,18 +305,32 @@ class _Cutter:
                 self.parts[-1].doubt = Doubt.MANY_TURNS
                 settled = paused
         is_cut_short = wait.is_over and settled >= wait.until
-        if is_cut_short and self.parts:
+        ends_soon = wait.is_over and wait.until - turn.now <= MAX_PAUSE_US
+        # What changes in the last burst before a start is the repair, and not the cause.
+        if self.parts and (is_cut_short or (ends_soon and self._is_in_burst_of_rejection(turn))):
             return None
         end = min(max(self._log.position_at(settled), turn.position), wait.last)
         own = self._events_in(turn.position - 1, end)
         rejections = [each.position for each in own if each.reasons is not None]
         if self._sweep.cluster.state.is_observe_only:
-            if rejections and wait.is_over and wait.until - turn.now <= MAX_PAUSE_US:
+            if rejections and ends_soon:
                 end = rejections[-1]  # a moment later, the Pods may have their nodes
             end = min(max(end, self._lists.end_at(self._time_of(turn.position))), wait.last)
-        elif rejections and (is_cut_short or not self._has_turn_between(rejections[-1], end)):
+        elif rejections and (
+            is_cut_short
+            or (ends_soon and not self._is_rejected_after(end))
+            or not self._has_turn_between(rejections[-1], end)
+        ):
             end = end_of_decision(self._log, rejections[-1])  # as `rejections` examines it
         return _Appointment(end, turn)
+
+    def _is_rejected_after(self, position: int) -> bool:
+        return any(each.reasons is not None for each in self._events_in(position, self._wait.last))
+
+    def _is_in_burst_of_rejection(self, turn: Moment) -> bool:
+        """Whether a turn follows the wait's last rejection, and within the burst that began its cause."""
+        is_in_burst = turn.now - self.parts[-1].first.now < BURST_US
+        return is_in_burst and self._is_rejected_after(0) and not self._is_rejected_after(turn.position - 1)
 
     def _has_turn_between(self, rejection: int, end: int) -> bool:
         after = end_of_decision(self._log, rejection)

@@ -90,6 +90,14 @@ def test_lasting_wait_for_pods_counts_those_that_exist_now(live):
     assert period.cause.summary == "it needs 3 Pods, and only 2 exist"
 
 
+def test_repair_just_after_a_rejection_does_not_hide_its_cause(live):
+    live.apply(*gang("g", 3))
+    live.worker.advance(live.clock, live.clock.now() + SECOND // 2)
+    live.apply(node("n3", gpu=8, labels={"pool": "a"})).wait(60)
+
+    assert causes(life_of(live, "PodGroup/default/g")) == [("scheduling.resources", "stuck"), None]
+
+
 def test_rejection_after_an_endless_pod_has_its_own_outlook(live):
     live.apply(job("long", gpu=4, node="n1"), job("short", 900, gpu=4, node="n1"), *gang("g", 2)).wait(600)
     live.apply(pod("notebook", gpu=1, restartPolicy="Always", node="n2")).wait(600)
