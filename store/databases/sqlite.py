@@ -1,6 +1,7 @@
 """SQLite: one file in WAL mode, every commit on disk, one writer at a time."""
 
 import json
+import logging
 import os
 import socket
 import sqlite3
@@ -31,6 +32,8 @@ from ganger.store.location import ONE_HOST, sqlite_path
 from ganger.store.requirement_rows import UNMET_REQUIREMENTS
 from ganger.store.retention.stored_lines import compress_rows
 from ganger.store.rows import RowsToWrite, StreamRow
+
+log = logging.getLogger("ganger.store")
 
 LOCKED_MESSAGE: Final = "is locked by another process or connection: try again"
 """SQLite does not report who has the lock."""
@@ -173,17 +176,17 @@ def _checkpoint_under_write_lock(writer: Connection) -> None:
 
     If the file cannot grow, the log keeps the pages, and may still have room for a prune.
     """
-    _copy_wal_into_file(writer)
+    with suppress(sqlite3.OperationalError):  # `_checkpoint_and_reserve` reports it after the write
+        _copy_wal_into_file(writer)
     _driver_of(writer).execute("ROLLBACK")
     _driver_of(writer).execute("BEGIN IMMEDIATE")
 
 
 def _copy_wal_into_file(writer: Connection) -> bool:
-    """Return whether all was copied. Readers of an older state, or a full disk, can prevent that."""
-    with writer.engine.connect() as other, suppress(sqlite3.OperationalError):
+    """Return whether all was copied. Readers of an older state can prevent that."""
+    with writer.engine.connect() as other:
         is_busy, pages, copied = _driver_of(other).execute("PRAGMA wal_checkpoint(PASSIVE)").fetchone()
         return not is_busy and pages == copied
-    return False
 
 
 _queues: WeakValueDictionary[tuple[int, str], WriteQueue] = WeakValueDictionary()
@@ -279,6 +282,7 @@ class SQLite:
         self.reserve = Reserve(self._path, WAL_LIMIT) if self._path and is_lasting else None
         wal_limit = WAL_LIMIT if self.reserve is None else self.reserve.wal_limit
         self._upkeep = DelayedCall(self._checkpoint_and_reserve, CHECKPOINT_DELAY_S) if is_lasting else None
+        self._checkpoint_failure: str | None = None
         unwritten = self._path if read_only else None
         uri_options = {} if unwritten is None else _uri_options_if_unwritable(unwritten)
         if unwritten and uri_options:
@@ -337,13 +341,24 @@ class SQLite:
             self.reserve.fill_if_needed()
 
     def _checkpoint_and_reserve(self) -> bool:
-        """Return False if it should be tried again. A store that fails is reported by its next write."""
+        """Return False if it should be tried again. The writes are committed, so a failure is only logged."""
         try:
             with self._write_queue.write_transaction(self._kept, self._where, self._timeout_s) as writer:
                 is_copied = _copy_wal_into_file(writer)
         except (errors.StoreError, sqlite3.Error, SQLAlchemyError) as error:
-            code = getattr(error, "sqlite_errorcode", 0) & 0xFF
-            return not (isinstance(error, StoreLocked) or code == sqlite3.SQLITE_BUSY)
+            cause = getattr(error, "orig", error)
+            code = getattr(cause, "sqlite_errorcode", 0) & 0xFF
+            if isinstance(error, StoreLocked) or code == sqlite3.SQLITE_BUSY:
+                return False
+            if str(cause) != self._checkpoint_failure:
+                self._checkpoint_failure = str(cause)
+                log.warning(
+                    "the newest events could not be copied from %s-wal into the store's file: %s",
+                    self._where,
+                    cause,
+                )
+            return isinstance(error, StoreRemoved)
+        self._checkpoint_failure = None
         if is_copied:
             self.fill_reserve_if_needed()
         return is_copied
