@@ -1,5 +1,6 @@
 """What ganger decides about pending Pods that it does not schedule, and whether their scheduler agrees."""
 
+from collections.abc import Iterator
 from functools import cached_property
 from typing import NamedTuple
 
@@ -22,7 +23,8 @@ from ganger.explaining.explain import explain
 from ganger.explaining.repeated_attempt import RepeatedAttempt
 from ganger.interpreting.describing.figures import format_subject
 from ganger.interpreting.workloads.read_kinds.published_policy import published_policy
-from ganger.interpreting.workloads.read_scope import forbidden_resources
+from ganger.interpreting.workloads.read_scope import forbidden_resources, is_snapshot_without_history
+from ganger.store.log import NODE_EVENTS
 from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.trial.dry_run_scheduler import Admission, DryRunDecision, DryRunScheduler, SharedStateCopy
 from ganger.why.case.past_cluster import PastCluster
@@ -109,6 +111,34 @@ class DryRunCycle:
         refused, opinion = self._dry_run_at_refusal_time
         if not refused or opinion is None or not opinion.refuses:
             return refused
+        agrees = self._has_reported_cause(opinion)
+        if agrees is not False or not self._have_nodes_changed_since_refusal:
+            return agrees
+        # The message is about other nodes than ganger has compared it with: earlier ones, or today's.
+        if self._shared is not None:
+            return None
+        with left_out_if_unreadable():
+            return any(map(self._has_reported_cause, self._refusals_then_and_now()))
+        return None
+
+    @property
+    def _have_nodes_changed_since_refusal(self) -> bool:
+        assert self.reported.refusal is not None
+        log, after, until = self.cluster.log, self.reported.refusal.position, self.state.position
+        if is_snapshot_without_history(self.state):
+            return False
+        return any(any(log.events_of_type(each, after=after, until=until, limit=1)) for each in NODE_EVENTS)
+
+    def _refusals_then_and_now(self) -> Iterator[DryRunDecision]:
+        assert self.reported.refusal is not None
+        if self.opinion is not None and self.opinion.refuses:
+            yield self.opinion
+        position = max(self.reported.refusal.position, self.cluster.log.position_before_start())
+        then = self._scheduler.decision_on(self.cluster.state_at(position))
+        if then is not None and then.refuses:
+            yield then
+
+    def _has_reported_cause(self, opinion: DryRunDecision) -> bool | None:
         found = self.refusal_analysis if opinion is self.opinion else self._analyze_opinion(opinion)
         messages = [
             *self.reported.messages,

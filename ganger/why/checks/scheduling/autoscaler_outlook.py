@@ -55,13 +55,10 @@ def _may_end_with_new_nodes(case: Case, finding: Finding) -> bool:
         return finding.lacks_nodes and _lacks_nodes_for_disks(case, finding)
     if case.state.node_records:
         return is_lack_of_nodes(finding)
-    # Without any node, no filter refuses a Pod, so the lack has another code.
+    # Without any node, no filter refuses a Pod, so the lack can have another code.
     if finding.code == Code.SCHEDULING_MINIMUM:
         return _has_followers(case)
-    return finding.has(Trait.LIFTED_BY_NEW_NODES) or finding.code in (
-        Code.SCHEDULING_PLUGIN,
-        Code.SCHEDULING_ROOM,
-    )
+    return finding.has(Trait.LIFTED_BY_NEW_NODES) or finding.code == Code.SCHEDULING_ROOM
 
 
 def _lacks_nodes_for_disks(case: Case, finding: Finding) -> bool:

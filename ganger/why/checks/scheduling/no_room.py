@@ -130,6 +130,10 @@ class PodsDoNotFitCheck(Check):
         )
         finding = with_cause_of_refusal(case, _with_uncreated_followers_clause(unit, finding), analysis)
         finding = _with_code_of_obstacle(finding)
+        if finding.code == Code.SCHEDULING_PLUGIN and not case.state.node_records:  # no filter has run
+            finding = replace(
+                finding, code=Code.SCHEDULING_RESOURCES, summary=("there are no nodes",), is_unmodelled=False
+            )
         if finding.summary != summary and finding.shortage is None and unit.group is None:
             finding = _with_affected_pods_clause(case, number, finding)
         if code == Code.SCHEDULING_MEMBERS and len({pod.spec.scheduler for pod in unit.pods}) > 1:

@@ -84,7 +84,7 @@ class RowMaker:
     def _obstacle(self, resource: str) -> Obstacle:
         """Return the obstacle whose removal alone gives the Pods room on empty nodes, a passing one first.
 
-        If there is none, it is what leaves them no node at all, or else the scarcest `resource`.
+        If there is none, it is what leaves them no node of their size, or else the scarcest `resource`.
         """
         cordoned = self._closed & self._access.closed_by.get(CORDONED, False)
         closed = {Obstacle.CORDONS: cordoned, Obstacle.TAINTS: self._closed & ~cordoned}
@@ -92,7 +92,7 @@ class RowMaker:
         for obstacle, nodes in closed.items():
             if nodes.any() and self._room_if_allowed(nodes) >= lacking:
                 return obstacle
-        if not self._usable.any() and self._closed.any():
+        if not self._usable.any() and (self._closed & self._is_large_enough).any():
             return Obstacle.CORDONS if cordoned.any() else Obstacle.TAINTS
         if self._need.disk_user is not None:
             return Obstacle.VOLUMES
