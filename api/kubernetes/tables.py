@@ -13,7 +13,9 @@ from ganger.api.kubernetes.reading import StateAndTime
 from ganger.api.kubernetes.resource import Resource
 from ganger.api.replies import json_reply
 from ganger.domain.kube.alpha_groups import to_stored_version
-from ganger.domain.kube.kinds import Kind
+from ganger.domain.kube.kinds import NODE, Kind
+from ganger.domain.state.state import State
+from ganger.history.group_endings import needs_life_to_tell
 from ganger.history.times.present import present_time
 from ganger.tables.printer_columns import Header, build_table
 from ganger.tables.status_words import Shown, key_of
@@ -96,9 +98,17 @@ def _state_values_for_columns(
         return TableFacts(now)
     keys = list(map(key_of, objects))
     if view.state is not None:
-        return collect_computed_column_values(view.state, kind, keys, now)
+        return collect_computed_column_values(cluster, view.state, kind, keys, now)
     with cluster.lock:
-        return collect_computed_column_values(cluster.state, kind, keys, now)
+        if not _needs_log(cluster.state, kind, keys):
+            return collect_computed_column_values(cluster, cluster.state, kind, keys, now)
+        unlocked = cluster.state.fork(share_pods=False)
+    return collect_computed_column_values(cluster, unlocked, kind, keys, now)
+
+
+def _needs_log(state: State, kind: Kind, keys: Sequence[str]) -> bool:
+    groups = {} if kind is NODE else state.groups_of_kind(kind.name)
+    return any(needs_life_to_tell(state, groups[key]) for key in keys if key in groups)
 
 
 def _column_definition(header: Header) -> Mapping[str, Any]:

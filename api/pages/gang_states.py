@@ -8,10 +8,13 @@ from typing import Any
 from ganger.domain.objects import Group
 from ganger.domain.state.state import State
 from ganger.explaining.question import Question, count_ended_pods_by_group, group_verdict
+from ganger.history.group_endings import state_from_life
 from ganger.interpreting.describing.figures import VerdictKind
+from ganger.interpreting.workloads.lives.ending import LifeState
 from ganger.interpreting.workloads.read_kinds.gang_queues import VOLCANO_POD_GROUP
 from ganger.interpreting.workloads.read_kinds.objects import find_manifest
 from ganger.why.doors.pages import condition_of, has_finished, worker_cluster, workload_of_group
+from ganger.worker.cluster import Cluster
 
 
 class GangState(enum.StrEnum):
@@ -31,7 +34,8 @@ class GangState(enum.StrEnum):
 class GangStates:
     """Describes many groups, and counts the Pods only once. Use it before the State changes."""
 
-    def __init__(self, state: State, now: int) -> None:
+    def __init__(self, cluster: Cluster, state: State, now: int) -> None:
+        self._cluster = cluster
         self._state = state
         self._question = Question(state, now, None, None)
         self._counts = state.member_counts()
@@ -39,6 +43,11 @@ class GangStates:
         self._failed = Counter(pod.group for pod in state.pods.values() if pod.phase == "Failed")
 
     def state_of(self, group: Group) -> GangState:
+        life = state_from_life(self._cluster, self._state, group)
+        if life is LifeState.SUCCEEDED:
+            return GangState.FINISHED
+        if life is LifeState.WAITING and any(self._ended[leaf] for leaf in self._leaves(group)):
+            return GangState.WAITING
         entity = self._state.entity_of_group(group.kind, group.key)
         verdict = group_verdict(self._question, group, entity, self._ended)
         if not self._count_live_pods(group):

@@ -14,6 +14,7 @@ from ganger.domain.queue.queue import Lane
 from ganger.domain.state.state import State
 from ganger.explaining.question import members_awaiting_binding
 from ganger.interpreting.describing.queue_listing import BINDING, shown_lane_of
+from ganger.worker.cluster import Cluster
 
 T = TypeVar("T")
 
@@ -71,7 +72,15 @@ def list_pods(state: State, now: int, *, after: str, limit: int, sees: Callable[
 
 
 def list_gangs(
-    state: State, kind: Kind, now: int, *, only: str, after: str, limit: int, sees: Callable[[str], bool]
+    cluster: Cluster,
+    state: State,
+    kind: Kind,
+    now: int,
+    *,
+    only: str,
+    after: str,
+    limit: int,
+    sees: Callable[[str], bool],
 ) -> Listing:
     """Build one page of the groups that the user may see, the waiting groups first.
 
@@ -79,7 +88,7 @@ def list_gangs(
     """
     if only not in ("", *GangState):
         raise bad_value_error("state", only, f"must be one of {', '.join(GangState)}")
-    gangs = GangStates(state, now)
+    gangs = GangStates(cluster, state, now)
     groups = state.groups_of_kind(kind.name)
     states = {key: gangs.state_of(group) for key, group in groups.items() if sees(group.subject)}
     ranks = {each: rank for rank, each in enumerate(GangState)}
@@ -88,7 +97,7 @@ def list_gangs(
     counts = Counter(states.values())
     return Listing(
         heads=("Pods", "scheduling queue", "policy", "priority", "parent"),
-        rows=tuple(_gang_row(state, gangs, group, now) for group in shown),
+        rows=tuple(_gang_row(state, gangs, group, states[group.key], now) for group in shown),
         pages=pages,
         states=[(each, counts[each]) for each in GangState if counts[each]],
     )
@@ -104,15 +113,15 @@ def _page_after_key(items: Mapping[str, T], after: str, limit: int) -> tuple[lis
     return [items[key] for key in shown], pages._replace(moves=moves)
 
 
-def _gang_row(state: State, gangs: GangStates, group: Group, now: int) -> ObjectRow:
+def _gang_row(state: State, gangs: GangStates, group: Group, shown: GangState, now: int) -> ObjectRow:
     cells = (
         gangs.describe_pods(group),
-        _queue_state_text(state, group, now),
+        "" if shown is GangState.FINISHED else _queue_state_text(state, group, now),
         _group_policy_text(group),
         str(group.priority),
         group.parent or "",
     )
-    return ObjectRow(group.subject, group.key, gangs.state_of(group), cells)
+    return ObjectRow(group.subject, group.key, shown, cells)
 
 
 def _pod_row(state: State, pod: Pod, now: int) -> ObjectRow:

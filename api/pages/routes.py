@@ -181,9 +181,13 @@ def objects(
         if wanted is POD:
             listing = list_pods(state, now, after=after, limit=ROWS_PER_PAGE, sees=sees)
         else:
-            listing = list_gangs(state, wanted, now, only=only, after=after, limit=ROWS_PER_PAGE, sees=sees)
+            unlocked = state.fork(share_pods=False)  # the list of gangs may read the log
             page.carry_parameters_into_links("state")
         page.enable_live_updates(WHOLE_CLUSTER)
+    if wanted is not POD:
+        listing = list_gangs(
+            served.cluster, unlocked, wanted, now, only=only, after=after, limit=ROWS_PER_PAGE, sees=sees
+        )
     name = (
         "Workloads and PodGroups"
         if wanted is POD_GROUP and page.has_workloads

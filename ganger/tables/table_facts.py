@@ -12,6 +12,7 @@ if TYPE_CHECKING:  # a command that asks a server has no State
     from ganger.domain.objects import Group
     from ganger.domain.state.state import State
     from ganger.interpreting.describing.figures import Quorum
+    from ganger.worker.cluster import Cluster
 
 
 class GroupRowValues(msgspec.Struct, frozen=True):
@@ -45,14 +46,16 @@ def table_needs_cluster_state(kind: Kind) -> bool:
     return kind in (NODE, POD_GROUP, COMPOSITE_POD_GROUP)
 
 
-def collect_computed_column_values(state: "State", kind: Kind, keys: Collection[str], now: int) -> TableFacts:
+def collect_computed_column_values(
+    cluster: "Cluster", state: "State", kind: Kind, keys: Collection[str], now: int
+) -> TableFacts:
     """Return the node usage or group status that the table rows of the objects in `keys` need."""
     if kind is NODE:
         return TableFacts(
             now, used={key: state.nodes.used(key) for key in keys}, devices=_extended_resource_names(state)
         )
     if table_needs_cluster_state(kind):
-        return TableFacts(now, groups=_group_row_values_by_key(state, kind, keys, now))
+        return TableFacts(now, groups=_group_row_values_by_key(cluster, state, kind, keys, now))
     return TableFacts(now)
 
 
@@ -74,7 +77,7 @@ def _extended_resource_names(state: "State") -> list[str]:
 
 
 def _group_row_values_by_key(
-    state: "State", kind: Kind, keys: Collection[str], now: int
+    cluster: "Cluster", state: "State", kind: Kind, keys: Collection[str], now: int
 ) -> dict[str, GroupRowValues]:
     from ganger.domain.queue.queue import Lane
     from ganger.explaining.question import (
@@ -83,8 +86,10 @@ def _group_row_values_by_key(
         count_ended_pods_by_group,
         group_verdict,
     )
+    from ganger.history.group_endings import state_from_life
     from ganger.interpreting.describing.figures import VerdictKind
     from ganger.interpreting.describing.queue_listing import BINDING, shown_lane_of
+    from ganger.interpreting.workloads.lives.ending import LifeState
 
     question = Question(state, now, None, None)
     ended: Counter[str | None] | None = None
@@ -104,7 +109,9 @@ def _group_row_values_by_key(
         elif entity is None and binding and not binding.isdisjoint(state.leaf_group_keys(kind.name, key)):
             lane = BINDING
         status: str = verdict
-        if verdict is VerdictKind.SCHEDULED:
+        if state_from_life(cluster, state, group) is LifeState.SUCCEEDED:
+            status, lane = VerdictKind.SCHEDULED, None
+        elif verdict is VerdictKind.SCHEDULED:
             status = _status_below_minimum(state, group, ended or Counter()) or verdict
         facts[key] = pod_group_row_values(build_quorum(question, group), status, lane)
     return facts

@@ -57,12 +57,14 @@ class LocalObjectReader:
     ) -> tuple[Sequence[ApiObject], CellTable]:
         """Return the named object, or all of the kind, and their `kubectl get` table."""
         found = [self.get_object(kind, namespace or "", name)] if name else self.list_objects(kind, namespace)
-        facts = collect_computed_column_values(self._state, kind, list(map(key_of, found)), self._now)
+        facts = collect_computed_column_values(
+            self._cluster, self._state, kind, list(map(key_of, found)), self._now
+        )
         return found, build_table(kind.name, found, facts)
 
     def table_facts(self, kind: Kind, shown: ApiObject) -> TableFacts:
         """Return the computed values that tables show for an object, such as a node's usage."""
-        return collect_computed_column_values(self._state, kind, [key_of(shown)], self._now)
+        return collect_computed_column_values(self._cluster, self._state, kind, [key_of(shown)], self._now)
 
     def newest_entries(self, ref: Ref, limit: int) -> EntryPage:
         """Return the end of an object's history, the newest first."""

@@ -1,9 +1,8 @@
 """Whether a group has succeeded, where only its life shows that, and not the Pods that it has now."""
 
-from collections import Counter
-
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.objects import Group
+from ganger.history.group_endings import state_from_life
 from ganger.interpreting.workloads.lives.ending import LifeState
 from ganger.why.case.case import Case
 
@@ -20,21 +19,12 @@ def waits_for_lost_pods(case: Case) -> bool:
 
 
 def _state_if_pods_do_not_tell(case: Case) -> LifeState | None:
-    """Ask the life only of a group that was scheduled and has no Pod on a node, since that reads the log."""
-    group, job = case.record, case.job
-    if not isinstance(group, Group) or case.forked_at is not None or job.bound:
+    group = case.record
+    if not isinstance(group, Group) or case.forked_at is not None:
         return None
-    if any(part.facts for part in job.parts) or group.condition is None or group.condition.status != "True":
+    if case.job.bound or any(part.facts for part in case.job.parts):
         return None
-    succeeded = Counter(pod.group for pod in job.pods if pod.phase == "Succeeded")
-    if job.pending and not succeeded:
-        return None
-    if not job.pending and case.state.forest.tree(group).has_minimum(succeeded.__getitem__):
-        return None
-    from ganger.history.stops import life_of_job
-
-    life, _ = life_of_job(case.cluster, case.state, case.ref)
-    return life.state
+    return state_from_life(case.cluster, case.state, group)
 
 
 def describe_success(case: Case) -> str:

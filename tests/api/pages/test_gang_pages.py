@@ -34,7 +34,7 @@ def gangs(api: Api) -> Api:
     for name in "abcde":
         api.served.cluster.apply(group_with_pods(name, 2, [1, 1]))
     api.settle()
-    for phase, names in {"Succeeded": "a-0 a-1 b-0 c-0 c-1 d-0", "Failed": "b-1 e-0"}.items():
+    for phase, names in {"Succeeded": "a-0 a-1 b-0 d-0", "Failed": "b-1 e-0"}.items():
         for name in names.split():
             body = api.get(f"{PODS}/{name}") | {"status": {"phase": phase}}
             api.client.put(f"{PODS}/{name}/status", json=body).raise_for_status()
@@ -87,7 +87,7 @@ def test_a_gang_without_pods_has_the_state_that_its_queue_reports(
     (gang,) = (each for each in objects if each["kind"] in ("Workload", "PodGroup"))
     gang["status"] |= status
     with observed(tmp_path, added(*objects), listed=True) as cluster:
-        states = GangStates(cluster.state, cluster.state.at)
+        states = GangStates(cluster, cluster.state, cluster.state.at)
         assert [states.state_of(each) for each in cluster.state.groups.values()] == [expected]
 
 

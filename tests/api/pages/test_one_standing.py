@@ -18,6 +18,7 @@ from support.running.api_world import GANGER_V1, GROUPS, PODS
 
 GANG = Ref("PodGroup", "default", "g")
 PAGE = "/ui/namespaces/default/podgroups/g?check=all"
+LIST = "/ui/podgroups?state={}"
 TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io"
 TEN_MINUTES = {"ganger.dev/run-seconds": "600"}
 
@@ -65,6 +66,11 @@ def succeeds_and_gets_a_late_pod(api):
     apply(api, member("c"))
 
 
+def succeeds_and_has_only_a_late_pod(api):
+    succeeds_and_loses_its_pods(api)
+    apply(api, member("c"))
+
+
 def loses_a_pod_before_the_other_succeeds(api):
     delete(api, POD, "a")
     succeeds(api)
@@ -83,6 +89,7 @@ def loses_its_pods(api):
         (succeeds, "succeeded"),
         (succeeds_and_loses_its_pods, "succeeded"),
         (succeeds_and_gets_a_late_pod, "succeeded"),
+        (succeeds_and_has_only_a_late_pod, "succeeded"),
     ],
 )
 def test_every_answer_has_the_state_of_the_life(api, happens, state):
@@ -91,12 +98,18 @@ def test_every_answer_has_the_state_of_the_life(api, happens, state):
     happens(api)
     waits = state == "waiting"
     assert build_story_page(Excerpt(cluster, GANG)).life.state == state
-    assert api.get(f"{GANGER_V1}/namespaces/default/podgroups/g/why")["started"] is not waits
+    why = api.get(f"{GANGER_V1}/namespaces/default/podgroups/g/why")
+    assert why["started"] is not waits
+    assert status_in_table(api) == why["verdict"] == ("Gated" if waits else "Scheduled")
+    in_list = "empty" if happens is loses_its_pods else "waiting" if waits else "finished"
+    listed = api.client.get(LIST.format(in_list)).raise_for_status()
+    assert "default/g" in Page(listed.text).text
+    assert waits or "gated" not in Page(listed.text).text
     assert len(api.get(f"{GANGER_V1}/why")["items"]) == waits
     text = Page(api.client.get(PAGE).raise_for_status().text).text
     assert ("cannot start" in text) is waits
     assert waits or "waiting, since" not in text
-    if happens is not succeeds_and_gets_a_late_pod:  # the late Pod keeps its row open
+    if happens not in (succeeds_and_gets_a_late_pod, succeeds_and_has_only_a_late_pod):  # its row stays open
         (row,) = build_projection(cluster).jobs
         assert row.stage is (JobState.SCHEDULING if waits else JobState.ENDED)
 
