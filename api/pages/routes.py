@@ -178,16 +178,15 @@ def objects(
     with state_for_user(request, served.cluster, at) as (state, now):
         page = PageFrame(request, served.cluster, at, state, now)
         sees = make_visibility_predicate(request)
-        if wanted is POD:
-            listing = list_pods(state, now, after=after, limit=ROWS_PER_PAGE, sees=sees)
-        else:
-            unlocked = state.fork(share_pods=False)  # the list of gangs may read the log
-            page.carry_parameters_into_links("state")
         page.enable_live_updates(WHOLE_CLUSTER)
-    if wanted is not POD:
+        unlocked = state.fork(share_pods=False)  # the list of gangs may read the log
+    if wanted is POD:
+        listing = list_pods(unlocked, now, after=after, limit=ROWS_PER_PAGE, sees=sees)
+    else:
         listing = list_gangs(
             served.cluster, unlocked, wanted, now, only=only, after=after, limit=ROWS_PER_PAGE, sees=sees
         )
+        page.carry_parameters_into_links("state")
     name = (
         "Workloads and PodGroups"
         if wanted is POD_GROUP and page.has_workloads
