@@ -343,6 +343,8 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             life.move_to(JobState.ENDED, ended)
             life.ended = ended
             return
+        if life.ended is not None and self._has_only_stray_pods(demand):
+            return
         needed = demand.needs or counts.pods_in(WANTED)
         placed = counts.pods_in(PLACED) + self.deleted_successes
         stage = job_state_of(needed, placed, counts.running + self.deleted_successes, is_gated=is_held)
@@ -350,6 +352,14 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             stage = min(stage, JobState.SCHEDULING)  # a run is over with its last running Pod
         reached = JobState.SCHEDULING + (life.bound is not None) + (life.started is not None)
         life.move_to(min(stage, JobState(reached)), self.changed)  # only `job_life` dates a first step
+
+    def _has_only_stray_pods(self, demand: DatedDemand) -> bool:
+        """Whether a gang has succeeded, and its later Pods are too few for another round."""
+        counts = self.counts
+        is_gang = self.top is not None and self.top.is_group
+        successes = counts.pods[LifeStage.SUCCEEDED] + self.deleted_successes
+        is_too_few = counts.pods_in(UNFINISHED) < demand.needs <= successes
+        return is_gang and is_too_few and not counts.pods_in(WITH_ROOM)
 
     def _end_without_pods(self, *, is_held: bool) -> int | None:
         """Return when a job without Pods has ended; None if it will get Pods."""

@@ -109,9 +109,8 @@ def test_every_answer_has_the_state_of_the_life(api, happens, state):
     text = Page(api.client.get(PAGE).raise_for_status().text).text
     assert ("cannot start" in text) is waits
     assert waits or "waiting, since" not in text
-    if happens not in (succeeds_and_gets_a_late_pod, succeeds_and_has_only_a_late_pod):  # its row stays open
-        (row,) = build_projection(cluster).jobs
-        assert row.stage is (JobState.SCHEDULING if waits else JobState.ENDED)
+    (row,) = build_projection(cluster).jobs
+    assert row.stage is (JobState.SCHEDULING if waits else JobState.ENDED)
 
 
 def test_the_table_calls_only_a_gang_with_its_minimum_scheduled(api):
