@@ -15,6 +15,7 @@ from ganger.domain.state.state import State
 from ganger.domain.state.totals import totals_of
 from ganger.history.job_progress import PodSetProgress
 from ganger.interpreting.gpus.cards import to_card_count
+from ganger.interpreting.workloads.lives.ending import LifeState
 from ganger.interpreting.workloads.lives.runs import Activity, JobLife, length_of
 from ganger.interpreting.workloads.read_scope import lacks_other_namespaces
 from ganger.why.answer.explanation import Explanation
@@ -49,12 +50,36 @@ def describe_job_size(progress: PodSetProgress) -> Sequence[str]:
     return [count_noun(progress.phases.total(), "Pod"), *asked[:1]]
 
 
-def waiting_job_figures(answer: Explanation) -> Iterator[KeyFigure]:
-    """Yield the headline numbers of a waiting job: wait, attempts, competing and overtaking jobs."""
-    if answer.waiting_for_nodes_since is None:
-        return
-    waited = parse_rfc3339(answer.at.time) - parse_rfc3339(answer.waiting_for_nodes_since)
-    yield KeyFigure(format_duration(waited), "waiting, since", answer.waiting_for_nodes_since)
+def life_figures(answer: Explanation, life: JobLife, *, nodes: int) -> Iterator[KeyFigure]:
+    """Yield the headline numbers of a job. Its times are those of its story, of which `life` is the basis."""
+    now = parse_rfc3339(answer.at.time)
+    waits = [each for each in life.periods if each.is_wait]
+    waited = format_duration(length_of(waits, now))
+    if life.waits_since is not None:
+        present = format_duration(max(now - life.waits_since, 0))
+        yield KeyFigure(present, "waiting, since", rfc3339(life.waits_since))
+        if waited != present:
+            yield KeyFigure(waited, "waited in total")
+        if answer.waiting_for_nodes_since is not None:
+            yield from _figures_of_wait_for_nodes(answer)
+    elif life.started is not None:
+        if waits and waits[-1].until > life.started:
+            yield KeyFigure(waited, "waited in total")
+        else:
+            yield KeyFigure(waited, "waited, until", rfc3339(life.started))
+        yield from _attempt_count_figure(answer)
+    ran = length_of((each for each in life.periods if each.activity is Activity.RUNS), now)
+    if life.state is LifeState.RUNNING:
+        yield KeyFigure(format_duration(ran), f"running on {count_noun(nodes, 'node')}")
+    elif ran:
+        has_its_nodes = nodes and life.waits_since is None
+        yield KeyFigure(
+            format_duration(ran), f"ran on {count_noun(nodes, 'node')}" if has_its_nodes else "ran"
+        )
+
+
+def _figures_of_wait_for_nodes(answer: Explanation) -> Iterator[KeyFigure]:
+    """Yield the attempts, and the competing and overtaking jobs."""
     attempts, noun = count_attempts_of_wait(answer)
     if attempts:
         yield KeyFigure(str(attempts), noun)
@@ -68,22 +93,6 @@ def waiting_job_figures(answer: Explanation) -> Iterator[KeyFigure]:
         count = len(answer.overtaken_by) + answer.more_overtakers
         jobs = f"{count}+ jobs" if answer.overtakers_cut_off else count_noun(count, "job")
         yield KeyFigure(jobs, "came later but started first")
-
-
-def started_job_figures(answer: Explanation, progress: PodSetProgress, life: JobLife) -> Iterator[KeyFigure]:
-    """Yield the headline numbers of a started job: its first wait, its attempts, and the time of its runs."""
-    if life.started is None:
-        return
-    waited = length_of((each for each in life.periods if each.is_wait), life.started)
-    yield KeyFigure(format_duration(waited), "waited, until", rfc3339(life.started))
-    yield from _attempt_count_figure(answer)
-    runs = (each for each in life.periods if each.activity is Activity.RUNS)
-    ran = length_of(runs, parse_rfc3339(answer.at.time))
-    nodes = count_noun(progress.nodes, "node")
-    if life.periods[-1].activity is Activity.RUNS:
-        yield KeyFigure(format_duration(ran), f"running on {nodes}")
-    elif ran:
-        yield KeyFigure(format_duration(ran), f"ran on {nodes}")
 
 
 def cluster_usage_figures(cluster: Cluster, state: State) -> list[KeyFigure]:

@@ -18,10 +18,10 @@ from ganger.api.pages.frame import WHOLE_CLUSTER, At, PageFrame, page_router, su
 from ganger.api.pages.gantt import render_gantt_part
 from ganger.api.pages.job_list import ORDERS, JobListPage, JobsQuery
 from ganger.api.pages.key_figures import (
+    KeyFigure,
     describe_job_size,
     ended_pod_figures,
-    started_job_figures,
-    waiting_job_figures,
+    life_figures,
 )
 from ganger.api.pages.links import Links
 from ganger.api.pages.lists import LISTED_KINDS, list_gangs, list_pods, paginate_members
@@ -38,7 +38,7 @@ from ganger.api.subjects import find_job_for_path, parse_history_kind, parse_pat
 from ganger.api.suggestions import cluster_prefix_of
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import copy_of_state_as_of, parse_moment, state_as_of, state_for_user
-from ganger.audit.story.job_in_time import job_wait_chart_data
+from ganger.audit.story.job_in_time import gang_timeline_of
 from ganger.audit.story.past_job import PastJob
 from ganger.domain.errors import NotFound
 from ganger.domain.kube import wording
@@ -61,7 +61,6 @@ from ganger.history.job_progress import PodSetProgress, count_pods_by_last_phase
 from ganger.history.lookup.find import with_date_of_cut
 from ganger.history.lookup.named_jobs import JobFinder
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
-from ganger.history.timeline import gang_timeline_of
 from ganger.interpreting.describing.figures import VerdictKind, format_subject
 from ganger.questions.history_question import HistoryQuestion, read_entry_page
 from ganger.questions.named_objects import Purpose
@@ -268,7 +267,7 @@ def _render_job_page(
             request,
             served,
             page,
-            partial(job_wait_chart_data, Excerpt(cluster, job), page.position),
+            partial(gang_timeline_of, cluster, job, page.position),
         )
     ]
     parts += (
@@ -303,7 +302,7 @@ def _render_object_page(
     query.configure_page(page, subject)
     sees, position = make_visibility_predicate(request), None if at is None else page.position
     explanation = why(cluster, kind, key, position=position, now=now, level=level, sees=sees)
-    history = _history_values(cluster, kind, key, after=after, until=page.position)
+    history = _history_values(request, cluster, kind, key, after=after, until=page.position)
     waits, is_gang = explanation.entity is not None, kind in (POD_GROUP, COMPOSITE_POD_GROUP, WORKLOAD)
     has_help = waits or explanation.is_failed_group
     answer = page.render(
@@ -330,7 +329,7 @@ def _render_object_page(
                 request,
                 served,
                 page,
-                partial(gang_timeline_of, cluster, kind, key, page.position),
+                partial(gang_timeline_of, cluster, Ref.parse(subject), page.position),
             )
         )
     if is_gang or waits:
@@ -352,7 +351,7 @@ def _render_history_page(
         page.enable_live_updates(WHOLE_CLUSTER)
         manifest = find_manifest(served.cluster, state, now, Ref.parse(subject))
     query.configure_page(page, subject)
-    history = _history_values(served.cluster, kind, key, after=query.after, until=page.position)
+    history = _history_values(request, served.cluster, kind, key, after=query.after, until=page.position)
     return page.render(
         "recorded_object.html",
         title=format_subject(subject),
@@ -363,10 +362,13 @@ def _render_history_page(
     )
 
 
-def _history_values(cluster: Cluster, kind: Kind, key: str, *, after: int, until: int) -> dict[str, Any]:
+def _history_values(
+    request: Request, cluster: Cluster, kind: Kind, key: str, *, after: int, until: int
+) -> dict[str, Any]:
     """Return the values of `history.html`. Raises NotFound if the log never had the object."""
     ref = Ref.parse(f"{kind.name}/{key}")
-    page = read_entry_page(cluster, ref, HistoryQuestion(until=str(until), after=after, limit=ROWS_PER_PAGE))
+    question = HistoryQuestion(until=str(until), after=after, limit=ROWS_PER_PAGE)
+    page = read_entry_page(cluster, ref, question, sees=make_visibility_predicate(request))
     if not page.items and after == 0:  # it was created later
         raise with_date_of_cut(cluster.log, not_found_error(kind, ref.name))
     return {"after": after, "history": _group_by_type_and_time(page.items), "more": page.next}
@@ -380,19 +382,16 @@ def _group_by_type_and_time(history: Iterable[HistoryEntry]) -> list[list[Histor
 def _job_size_and_headline_figures(
     cluster: Cluster, answer: Explanation, progress: PodSetProgress | None, position: int
 ) -> dict[str, object]:
-    figures = waiting_job_figures(answer)
-    if progress is None:
-        is_gone = answer.waiting_for_nodes_since is None
-        phases = (
-            count_pods_by_last_phase(cluster, answer.object.subject, answer.at.position) if is_gone else None
-        )
-    else:
-        phases = progress.phases
-        if answer.waiting_for_nodes_since is None:
-            until = ExcerptBound(parse_rfc3339(answer.at.time), position)
-            excerpt = Excerpt(cluster, Ref.parse(answer.object.subject), until=until)
-            if lives := excerpt.object_lifetimes:
-                figures = started_job_figures(answer, progress, PastJob(excerpt).job_life(lives[-1]))
+    phases = None if progress is None else progress.phases
+    if progress is None and answer.waiting_for_nodes_since is None:
+        phases = count_pods_by_last_phase(cluster, answer.object.subject, answer.at.position)
+    figures: list[KeyFigure] = []
+    if progress is not None or answer.waiting_for_nodes_since is not None:
+        until = ExcerptBound(parse_rfc3339(answer.at.time), position)
+        excerpt = Excerpt(cluster, Ref.parse(answer.object.subject), until=until)
+        if lives := excerpt.object_lifetimes:
+            life = PastJob(excerpt).job_life(lives[-1])
+            figures += life_figures(answer, life, nodes=0 if progress is None else progress.nodes)
     return {
         "size": () if progress is None else describe_job_size(progress),
         "figures": [*figures, *(ended_pod_figures(phases) if phases else ())],

@@ -151,13 +151,13 @@ def _history_response(
     request: Request, cluster: Cluster, ref: Ref, query: HistoryQuery, if_none_match: str | None
 ) -> Response:
     question = query.to_question(cluster)
+    sees = make_visibility_predicate(request.scope)
     match query.view:
         case "story":
-            sees = make_visibility_predicate(request.scope)
             return json_reply(read_story_page(cluster, ref, question, sees=sees))
         case "entries":
             is_shown = partial(_is_event_shown, request)
-            return json_reply(read_entry_page(cluster, ref, question, is_shown=is_shown))
+            return json_reply(read_entry_page(cluster, ref, question, is_shown=is_shown, sees=sees))
         case None:
             return _stored_events_response(read_event_page(cluster, ref, question), if_none_match)
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple, Self
 
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, Kind, find_kind, not_found_error
-from ganger.domain.kube.phrase import Ref
+from ganger.domain.kube.phrase import Ref, always_visible
 from ganger.domain.kube.wording import first_few
 from ganger.history.history import HistoryEntry, recording_gap_entries, stored_events_of, to_history_entries
 from ganger.history.lives import ObjectLife, descendant_group_events, log_subject_of_job, split_history_by_uid
@@ -149,11 +149,13 @@ class Excerpt:
         return list(recording_gap_entries(self.cluster, self.subjects[0], since, until))
 
     def history_entries(
-        self, is_shown: Callable[[StoredEvent], bool] = lambda _: True
+        self,
+        is_shown: Callable[[StoredEvent], bool] = lambda _: True,
+        sees: Callable[[str], bool] = always_visible,
     ) -> Iterator[HistoryEntry]:
         """Yield a readable entry for each event that `is_shown` and each recording gap, oldest first."""
         events = filter(is_shown, self.events())
-        own = to_history_entries(events, self.ref.subject, self.cluster.event, self.cluster)
+        own = to_history_entries(events, self.ref.subject, self.cluster.event, self.cluster, sees)
         gaps = (each for each in self.recording_gaps() if self._is_within_named_positions(each.position))
         return heapq.merge(own, gaps, key=lambda entry: entry.position)
 

@@ -32,6 +32,7 @@ from ganger.domain.events import (
 from ganger.domain.events.envelope import decode_line
 from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, Kind
+from ganger.domain.kube.phrase import always_visible
 from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.domain.objects import POD_SCHEDULED
 from ganger.domain.state.stored_manifests import read_pod, read_status
@@ -117,6 +118,7 @@ def to_history_entries(
     subject: str,
     event_at: Callable[[int], Event],
     cluster: Cluster | None = None,
+    sees: Callable[[str], bool] = always_visible,
 ) -> Iterator[HistoryEntry]:
     """Convert stored log events to the history entries of one object.
 
@@ -137,7 +139,7 @@ def to_history_entries(
                 # It loads the readers of all jobs.
                 from ganger.history.read_object_changes import ObservedChangeDescriber
 
-                changes = changes or ObservedChangeDescriber(subject, cluster)
+                changes = changes or ObservedChangeDescriber(subject, cluster, sees)
                 change = changes.describe(payload, stored, fields)
                 assert change is not None
                 summary = "" if change.is_noise else change.text

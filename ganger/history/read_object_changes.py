@@ -6,7 +6,7 @@ The log has each version of such an object. What changed follows from the versio
 import enum
 import re
 from bisect import bisect_right
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import Any, Final, NamedTuple
 
@@ -15,7 +15,7 @@ import msgspec
 from ganger.domain.events import ObjectGone, ObjectObserved, Payload, PodDeleted, subject_of_read_object
 from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import find_kind
-from ganger.domain.kube.phrase import Audience, Phrase, Ref, join_phrases, refs_in
+from ganger.domain.kube.phrase import Audience, Phrase, Ref, always_visible, join_phrases, refs_in
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
@@ -262,11 +262,14 @@ class ObservedChange(NamedTuple):
 class ObservedChangeDescriber:
     """Describes changes of jobs, Events and Pod statuses, in log order, for the history of `subject`.
 
-    Given a `cluster`, it also names the preemptor in Kueue's preemptions.
+    Given a `cluster`, it also names the preemptor in Kueue's preemptions, if the reader `sees` it.
     """
 
-    def __init__(self, subject: str, cluster: Cluster | None = None) -> None:
+    def __init__(
+        self, subject: str, cluster: Cluster | None = None, sees: Callable[[str], bool] = always_visible
+    ) -> None:
         self._asked = Ref.parse(subject)
+        self._audience = Audience(self._asked.namespace, sees)
         self._admissions = AdmissionDescriber(cluster)
         self._declared = DeclaredKinds(cluster)
         self._facts: dict[str, JobFacts] = {}
@@ -322,7 +325,7 @@ class ObservedChangeDescriber:
             steps := self._admissions.describe_new_steps(payload, manifest, stored)
         ):
             told = join_phrases((step.phrase for step in steps), "; ")
-            text = Audience(self._asked.namespace).render((ref, " ", *told))
+            text = f"{self._format_ref(ref)} {self._audience.render(told)}"
             return ObservedChange(
                 text, steps[-1].holds, turn=steps[0].turn, preemptors=tuple(refs_in([told]))
             )

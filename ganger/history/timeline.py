@@ -17,11 +17,11 @@ from ganger.domain.errors import BadRequest
 from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, Kind, not_found_error
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339_micro
+from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.domain.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import ResourceTotals, Totals, totals_of
-from ganger.history.attempts import SCHEDULED, AttemptInTime, attempts_of
+from ganger.history.attempts import AttemptInTime
 from ganger.history.excerpt import Excerpt, ExcerptBound
 from ganger.history.gaps import gap_notes
 from ganger.history.lookup.find import with_date_of_cut
@@ -461,24 +461,6 @@ def chart_window_of_log(cluster: Cluster, possible: TimeWindow) -> TimeWindow:
     `possible` limits the window; get it from `window_from_log_start_to_now`.
     """
     return _window_with_end_margin(possible.begin, cluster.log.head().at, possible)
-
-
-def gang_timeline_of(
-    cluster: Cluster, kind: Kind, key: str, position: int, possible: TimeWindow
-) -> GangTimeline:
-    """Return the creation time, attempts and chart window of the gang at a position. Raises NotFound."""
-    kind, key = resolve_logged_kind_and_key(cluster, kind, key)
-    gang = Ref.parse(f"{kind.name}/{key}")
-    span = span_of_name(cluster, gang, position)
-    first, last = _first_moment(cluster, kind, key, span), last_moment(cluster, kind, key, span)
-    attempts = attempts_of(cluster, gang, after=span.after, until=span.until)
-    if last is None:
-        end = cluster.log.head().at
-    elif attempts and attempts[-1].outcome == SCHEDULED:
-        end = parse_rfc3339(attempts[-1].time)
-    else:
-        end = last.now
-    return GangTimeline(first.now, attempts, chart_window_around_wait(first.now, end, possible))
 
 
 def chart_window_around_wait(begin: int, end: int, possible: TimeWindow) -> TimeWindow:

@@ -77,13 +77,14 @@ def read_entry_page(
     question: HistoryQuestion,
     *,
     is_shown: Callable[[StoredEvent], bool] = lambda _: True,
+    sees: Callable[[str], bool] = always_visible,
 ) -> EntryPage:
     """Return a sentence for each event and each gap of the record. Raises like `read_event_page`.
 
     An event is described by what it changes, so a later page also reads the events of the earlier pages.
     """
     excerpt = _select_excerpt(cluster, ref, question)
-    items, following = take_page(excerpt.history_entries(is_shown), question)
+    items, following = take_page(excerpt.history_entries(is_shown, sees), question)
     return EntryPage(items=tuple(items), next=following, notes=(*_notes_on_period(excerpt), *damage_notes()))
 
 

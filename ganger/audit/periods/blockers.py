@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from ganger.audit.periods.examination import Examination
+from ganger.audit.periods.sweep import Sweep
 from ganger.domain import events as ev
 from ganger.domain.kube.phrase import refs_in
 from ganger.domain.state.state import State
@@ -23,11 +24,15 @@ class Blockers:
     named: dict[str, None] = field(default_factory=dict)
 
     @property
-    def jobs(self) -> list[str]:
-        """Return the subjects, the longest first. A named job was in the way all the time."""
+    def users(self) -> list[str]:
+        """Return the subjects of the rivals, the longest first."""
         lengths, usage = self.rivals.lengths, self.rivals.usage
-        users = sorted(lengths, key=lambda job: (-lengths[job], -usage[job], job))
-        return list(dict.fromkeys((*self.named, *users)))
+        return sorted(lengths, key=lambda job: (-lengths[job], -usage[job], job))
+
+    @property
+    def jobs(self) -> list[str]:
+        """Return all subjects, the longest first. A named job was in the way all the time."""
+        return list(dict.fromkeys((*self.named, *self.users)))
 
     def merge(self, other: "Blockers") -> None:
         self.rivals.merge(other.rivals)
@@ -63,6 +68,26 @@ class BlockerSearch:
         if self._on_nodes is not None:
             self._earlier.merge(self._on_nodes.result(until))
         return Blockers(self._earlier, self._named)
+
+
+def rivals_at_end_of_wait(sweep: Sweep, case: Case, last: int, until: int) -> Rivals:
+    """Return the rivals from `case`, which is at the position of the `sweep`, up to the position `last`.
+
+    A period lacks the events that end it, such as the `releases` at the time `until`. Raises DamagedEvent.
+    """
+    state = sweep.state_at(case.state.position)
+    entity = None if case.unit is None else case.unit.entity
+    first = entity and find_contested_resource(case.state, entity, also_if_untried=True)
+    if first is None:
+        return Rivals()
+    since = state.at - 1  # a release can have the time of the rejection before it
+    rivals = NodeRivals(case, state, first, since)
+    while state.position < last:
+        sweep.fold_burst(last, rivals.follow)
+    entity = state.queue.entities.get(first.entity)
+    if final := entity and find_contested_resource(state, entity, also_if_untried=True):
+        rivals.use_nodes(first.nodes | final.nodes, since)
+    return rivals.result(until)
 
 
 def _jobs_named_by(case: Case, cause: Finding) -> Iterator[str]:

@@ -217,7 +217,7 @@ class EventRun:
         """Return a key shared by runs that say the same, apart from the Pods and the figures of a refusal."""
         first = self.payloads[0]
         if self.change is not None and not self.change.said:
-            return self.first.type, self.change.text
+            return self.first.type, self.change.text, self.change.preemptors
         if self.lifecycle_change is not None:
             return self.first.type, self.lifecycle_change, self.refusal_reason
         if isinstance(first, ev.Updated):
@@ -331,13 +331,15 @@ def group_into_runs(
     subject: str,
     pod_changes: Mapping[int, PodChange],
     cuts: Sequence[int],
+    sees: Callable[[str], bool],
 ) -> list[EventRun]:
     """Group an object's events into runs of similar events, ordered by their first event.
 
     A result that is repeated after one of the positions `cuts` begins another run.
     """
     findings_at = cache(lambda position: require_attempt_payload(cluster.event(position)))
-    changes, is_observed = ObservedChangeDescriber(subject, cluster), cluster.state.observed is not None
+    changes = ObservedChangeDescriber(subject, cluster, sees)
+    is_observed = cluster.state.observed is not None
     own, runs = log_subject_of_job(Ref.parse(subject)), list[EventRun]()
     in_batch: dict[Hashable, EventRun] = {}
     in_row: dict[Hashable, tuple[Hashable, EventRun]] = {}

@@ -8,6 +8,7 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from ganger.audit.periods.items import PeriodActivity
+from ganger.audit.story.blocker_texts import name_blockers
 from ganger.audit.story.event_runs import EventRun
 from ganger.audit.story.items import LineKind, StoryItem, StoryLine
 from ganger.audit.story.past_job import PastJob
@@ -141,10 +142,12 @@ class _ItemWriter:
         return self._past.findings_at(self._step.runs[0].settled)
 
     def _details(self) -> str:
-        if self._step.wait is None:
+        """Return those of the first wait. The words of an event that is no rejection are no detail."""
+        if not self._writers:
             return ""
-        named_jobs = map(self._audience.render, self._writers[0].rivals.clauses_naming_jobs())
-        first, *others = [*filter(None, (self._words, *named_jobs))] or [""]
+        words = "" if self._step.wait is None else self._words
+        named_jobs = map(self._audience.render, name_blockers(self._writers[0].blockers))
+        first, *others = [*filter(None, (words, *named_jobs))] or [""]
         return _join_clauses(first, others)
 
     def _stop_lines(self) -> Iterator[StoryLine]:

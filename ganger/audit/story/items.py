@@ -75,7 +75,7 @@ class StoryItem(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     message: str | UnsetType = UNSET
     """For a wait with attempts, what the first one said of the nodes: `0/3 nodes are available: …`."""
     details: str | UnsetType = UNSET
-    """For a wait, the words of its first rejection, and the names of some jobs that were in its way."""
+    """For a wait, the words of its first rejection if it has one, and some jobs that were in its way."""
     findings: tuple[ShownFinding, ...] | UnsetType = UNSET
     """For a wait or a failure, what `why` finds at its beginning. Empty if ganger cannot tell."""
 

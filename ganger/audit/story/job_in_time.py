@@ -1,26 +1,35 @@
-"""The time of a job's wait, for a chart. It is apart from `excerpt.py`, since only the page loads charts."""
+"""The time of a job's waits, for a chart. Only the page loads this."""
 
-from ganger.domain.events import ObjectGone
+from ganger.audit.story.past_job import PastJob
+from ganger.domain.kube.kinds import find_kind
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import parse_rfc3339
-from ganger.history.attempts import SCHEDULED, attempts_of
+from ganger.history.attempts import attempts_of
 from ganger.history.excerpt import Excerpt
 from ganger.history.namesakes import span_of_name
-from ganger.history.timeline import GangTimeline, TimeWindow, chart_window_around_wait
+from ganger.history.timeline import (
+    GangTimeline,
+    TimeWindow,
+    chart_window_around_wait,
+    resolve_logged_kind_and_key,
+)
+from ganger.worker.cluster import Cluster
 
 
-def job_wait_chart_data(excerpt: Excerpt, position: int, possible: TimeWindow) -> GangTimeline:
-    """Return chart data on a job's scheduling attempts until its last start, deletion or the log's end.
+def gang_timeline_of(cluster: Cluster, job: Ref, position: int, possible: TimeWindow) -> GangTimeline:
+    """Return the attempts of the job or gang that has the name at `position`. Raises NotFound.
 
-    It is the job that has the name at `position`. Raises NotFound.
+    The window has all waits of its life, and the attempts for its spare Pods.
     """
-    log = excerpt.cluster.log
-    span = span_of_name(excerpt.cluster, excerpt.ref, position)
-    attempts = attempts_of(excerpt.cluster, excerpt.ref, after=span.after, until=span.until)
-    events = list(excerpt.events(after=span.after, before=None if span.until is None else span.until + 1))
-    created = possible.clamp(events[0].at)
-    (last,) = events[-1:] if span.until else log.history(excerpt.subjects[0], limit=1, newest_first=True)
-    if attempts and attempts[-1].outcome == SCHEDULED:
-        end = parse_rfc3339(attempts[-1].time)
-    else:
-        end = last.at if span.until or last.type == ObjectGone.__name__ else log.head().at
-    return GangTimeline(created, attempts, chart_window_around_wait(created, max(end, created), possible))
+    if (kind := find_kind(job.kind)) is not None:
+        kind, key = resolve_logged_kind_and_key(cluster, kind, job.key)
+        job = Ref.parse(f"{kind.name}/{key}")
+    span = span_of_name(cluster, job, position)
+    attempts = attempts_of(cluster, job, after=span.after, until=span.until)
+    excerpt = Excerpt(cluster, job).require_existing()
+    history = next(each for each in excerpt.object_lifetimes if each.events[0].position > span.after)
+    created = possible.clamp(history.events[0].at)
+    waits = (each for each in PastJob(excerpt).job_life(history).periods if each.is_wait)
+    ends = [created, *(each.until for each in waits), *(parse_rfc3339(each.time) for each in attempts[-1:])]
+    end = max(min(max(ends), cluster.log.head().at), created)
+    return GangTimeline(created, attempts, chart_window_around_wait(created, end, possible))

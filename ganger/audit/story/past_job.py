@@ -1,13 +1,16 @@
 """Looks up the past of a story: the job's periods, its steps, and its Case at a moment."""
 
 from bisect import bisect, bisect_left
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from typing import Final
 
+from ganger.audit.periods.blockers import rivals_at_end_of_wait
 from ganger.audit.periods.examination import Examination, as_its_attempt_saw_it, case_in, examine
 from ganger.audit.periods.periods import JobPeriods, periods_of_job
 from ganger.audit.periods.rest_of_tree import root_above
+from ganger.audit.periods.sweep import Sweep
 from ganger.audit.periods.victims import victims_of_attempts
 from ganger.audit.story.attempts_for_others import without_attempts_for_others
 from ganger.audit.story.event_runs import EventRun, group_into_runs, pod_changes_by_position
@@ -16,8 +19,7 @@ from ganger.audit.story.stop_rows import NumberedStop, stops_by_step
 from ganger.audit.story.waits import StoryWait, WaitFinder
 from ganger.domain.errors import PluginError
 from ganger.domain.kube.kinds import WORKLOAD
-from ganger.domain.kube.phrase import Ref
-from ganger.domain.state.state import State
+from ganger.domain.kube.phrase import always_visible
 from ganger.history.excerpt import Excerpt
 from ganger.history.followed_job import FollowedJob
 from ganger.history.group_origins import GroupOrigins
@@ -28,8 +30,6 @@ from ganger.history.times.moments import Moment
 from ganger.interpreting.findings.changes import Blame
 from ganger.interpreting.findings.finding import Finding, Outlook, Stage
 from ganger.interpreting.findings.stops import JobStops
-from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
-from ganger.interpreting.workloads.jobs.ownership import keep_ownership_indexes
 from ganger.interpreting.workloads.jobs.registry import REPEATING_KINDS
 from ganger.interpreting.workloads.lives.ending import LifeState
 from ganger.interpreting.workloads.lives.runs import JobLife
@@ -43,10 +43,8 @@ from ganger.why.doors.audit import (
     findings_as_shown,
     findings_with_holders,
     rivals_in_kueue,
-    rivals_on_nodes,
     search_for_changes,
 )
-from ganger.worker.cluster import Cluster
 
 _MAX_EXAMINED_REFUSALS: Final = 25
 """Rejections of a life that are examined although they are in no waiting period."""
@@ -55,28 +53,11 @@ _MAX_BLAMED_WAITS: Final = 3
 """A search for changes is costly, so only the last waits of the newest life get a search."""
 
 
-class PastCases:
-    """Builds Cases at past log positions, by replaying one State forward."""
-
-    def __init__(self, cluster: Cluster) -> None:
-        self._cluster = cluster
-        self._state: State | None = None
-
-    def case_at(self, ref: Ref, position: int) -> Case | None:
-        """Return the Case of a job, group or Pod; None if it is absent. It is valid until the next call."""
-        cluster, state = self._cluster, self._state
-        if state is None or state.position > position:
-            state = self._state = cluster.state_at(position)
-        else:
-            state = self._state = cluster.advance_state(state, position)
-        keep_ownership_indexes(state, OwnerLookup.for_cluster(cluster))
-        return case_in(cluster, state, state.at, ref)
-
-
 class PastJob:
-    """Looks up what blocked a job at past log positions."""
+    """Looks up what blocked a job at past log positions. Its runs name only what the reader `sees`."""
 
-    def __init__(self, excerpt: Excerpt) -> None:
+    def __init__(self, excerpt: Excerpt, sees: Callable[[str], bool] = always_visible) -> None:
+        self._sees = sees
         self.excerpt, cluster = excerpt, excerpt.cluster
         self._only_moment = (
             cluster.state.position
@@ -85,7 +66,7 @@ class PastJob:
         )
         self.is_snapshot = self._only_moment is not None
         self.titles, self.first_state = GroupOrigins(cluster), cluster.log.position_before_start()
-        self._cases = PastCases(cluster)
+        self._sweep = Sweep(cluster)
         self._findings: dict[int, list[Finding]] = {}
         self._steps: dict[ObjectLife, tuple[list[EventRun], list[StoryStep]]] = {}
         self._blames: dict[StoryWait, Blame] = {}
@@ -162,7 +143,7 @@ class PastJob:
             (each for each in events if each.position > after),
             [each.position for each in job.periods],
         )
-        runs = group_into_runs(excerpt.cluster, asked, excerpt.ref.subject, pod_changes, cuts)
+        runs = group_into_runs(excerpt.cluster, asked, excerpt.ref.subject, pod_changes, cuts, self._sees)
         if not (self.can_run or excerpt.ref.kind == WORKLOAD.name):
             return runs, [StoryStep(None, [run]) for run in runs]
         end = final_event(runs, life.deletion)
@@ -200,10 +181,11 @@ class PastJob:
         return None
 
     def _case_of_job_or_declarer(self, position: int) -> Case | None:
-        case = self._cases.case_at(self.excerpt.ref, position)
+        excerpt, state = self.excerpt, self._sweep.state_at(position)
+        case = case_in(excerpt.cluster, state, state.at, excerpt.ref)
         lacks_pods = case is None or not case.job.pods
-        if lacks_pods and (job := self.excerpt.declaring_job_at(position)) is not None:
-            return self._cases.case_at(job, position)
+        if lacks_pods and (job := excerpt.declaring_job_at(position)) is not None:
+            return case_in(excerpt.cluster, state, state.at, job)
         return case
 
     def findings_at(self, position: int) -> list[Finding]:
@@ -257,8 +239,9 @@ class PastJob:
         case = self.case_at(min(max(after, last - MAX_FOLLOWED_EVENTS, self.first_state), last))
         if case is not None:
             with left_out_if_unreadable():
-                find_rivals = rivals_in_kueue if stage is Stage.QUEUE else rivals_on_nodes
-                return find_rivals(case, case.state.at, (max(last, case.state.position), end.now))
+                if stage is Stage.QUEUE:
+                    return rivals_in_kueue(case, case.state.at, (max(last, case.state.position), end.now))
+                return rivals_at_end_of_wait(self._sweep, case, last, end.now)
         return Rivals()
 
 

@@ -50,7 +50,7 @@ def build_story_page(
     Items are built from the whole excerpt, so paging does not change them. The callback `on_blockers` gets
     the jobs that were in the way in each period of `life`, including those hidden from the user.
     """
-    past, audience = PastJob(excerpt), Audience(excerpt.ref.namespace, sees)
+    past, audience = PastJob(excerpt, sees), Audience(excerpt.ref.namespace, sees)
     every: dict[int, tuple[StoryStep, ObjectLife] | StoryItem] = {}
 
     def page_positions() -> list[int]:
@@ -152,6 +152,6 @@ def _summary_of_newest_job(cron_job: Excerpt, life: ObjectLife, audience: Audien
         return "has no Job in the log"
     *_, newest = dict.fromkeys(keys)
     job = Ref.parse(f"{_JOB.kind.name}/{newest}")
-    past = PastJob(replace(cron_job, ref=job, uid=None))
+    past = PastJob(replace(cron_job, ref=job, uid=None), audience.sees)
     summary = _story_summary(past, past.stops_of(past.excerpt.object_lifetimes[-1]), audience)
     return f"last created Job {job.name}, which {summary}"

@@ -3,7 +3,9 @@
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from ganger.audit.periods.blockers import Blockers
 from ganger.audit.periods.waits import Doubt
+from ganger.audit.story.blocker_texts import summarize_blockers
 from ganger.audit.story.credit import Placement, needed_freers, placement_at, spare_room
 from ganger.audit.story.items import LineKind, StoryLine
 from ganger.audit.story.past_job import PastJob
@@ -44,9 +46,9 @@ class WaitWriter:
         self._audience = audience
         self._is_over = waits[-1].end is not None
         self._length = sum(map(past.length_of, waits))
-        self.rivals = Rivals()
+        self.blockers = Blockers()
         for wait in waits:
-            self.rivals.merge(wait.period.blockers.rivals)
+            self.blockers.merge(wait.period.blockers)
         found = self._wait.period.examination
         self.cause = "" if found is None else audience.render(found.summary)
         previous = self._wait.previous
@@ -88,7 +90,7 @@ class WaitWriter:
             yield StoryLine(LineKind.REJECTIONS, at_least + count_noun(rejections, "rejection"))
         if victims := dict.fromkeys(job for each in self.waits for job in each.period.victims):
             yield StoryLine(LineKind.VICTIMS, self._audience.render(("it preempted ", RefList.of(*victims))))
-        for clause in self.rivals.summary_clauses():
+        for clause in summarize_blockers(self.blockers):
             yield StoryLine(LineKind.BLOCKERS, self._audience.render(clause))
         is_notable = rejections or self._length >= SECOND
         if (
@@ -112,7 +114,7 @@ class WaitWriter:
     def _reason_of_end(self, end: Moment) -> str:
         wait, past = self._wait, self._past
         got_nodes = wait.stage is Stage.SCHEDULING and wait.ending in GOT_ROOM
-        if wait.cause is None or not (wait.runs or wait.cause.needs_change or self.rivals.lengths):
+        if wait.cause is None or not (wait.runs or wait.cause.needs_change or self.blockers.users):
             return ""
         placement = placement_at(end, past, since=wait.period.since) if got_nodes else {}
         rivals = self._last_rivals(end) if got_nodes or wait.stage is Stage.QUEUE else Rivals()

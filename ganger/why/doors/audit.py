@@ -22,7 +22,6 @@ from ganger.why.outlook.past_rivals import (
     Release,
     Rivals,
     rivals_in_kueue,
-    rivals_on_nodes,
     spare_quota,
 )
 
@@ -37,7 +36,6 @@ __all__ = [
     "jobs_owning_pods",
     "render_stops",
     "rivals_in_kueue",
-    "rivals_on_nodes",
     "search_for_changes",
     "spare_quota",
 ]

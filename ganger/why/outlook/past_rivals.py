@@ -3,26 +3,18 @@
 The room is the scarcest resource on the nodes that the job could use, or else the quota of its cohort.
 """
 
-from collections.abc import Container, Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final, NamedTuple
 
 from ganger.domain import events as ev
-from ganger.domain.events.upcasters import EVENT_READER
-from ganger.domain.kube.ages import format_two_units
-from ganger.domain.kube.gpu_names import is_gpu
-from ganger.domain.kube.phrase import Phrase, Ref, RefList
-from ganger.domain.kube.times import SECOND
-from ganger.domain.kube.wording import count_noun
-from ganger.domain.reducer import fold
 from ganger.domain.state.state import State
 from ganger.history.arrivals import LaterArrivals
-from ganger.interpreting.describing.contention import Contention, find_contested_resource
+from ganger.interpreting.describing.contention import Contention
 from ganger.interpreting.workloads.jobs.lasting_kinds import is_daemon_set
 from ganger.interpreting.workloads.jobs.owners import owning_job_of
 from ganger.interpreting.workloads.lives.follower import PodFollower
 from ganger.interpreting.workloads.lives.pod_life import PodLife
-from ganger.trial.dry_run_scheduler import queue_entity_of
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.quota_ledger import QuotaLedger, QuotaUse, flavors_at_admission
@@ -81,11 +73,6 @@ class Rivals:
     nodes: frozenset[str] = frozenset()
     is_cut_off: bool = False
 
-    def blockers_and_overtakers(self) -> tuple[list[str], list[str]]:
-        """Return the jobs that were only in the way, the longest first, and the overtakers."""
-        later = dict.fromkeys(job for job, _ in self.overtakers)
-        return [each for each in self._jobs_longest_first() if each not in later], list(later)
-
     def merge(self, other: "Rivals") -> None:
         for job, length in other.lengths.items():
             self.lengths[job] = self.lengths.get(job, 0) + length
@@ -102,57 +89,6 @@ class Rivals:
             is_single_pod = bool(uid) and job.startswith("Pod/")
             if job in preemptors and not is_single_pod:
                 del self.overtakers[job, uid]
-
-    def summary_clauses(self) -> Iterator[Phrase]:
-        """Yield how many later jobs started first, and which job used the resources longest, by GPU-hours."""
-        at_least = "at least " if self.is_cut_off else ""
-        if self.overtakers:
-            yield (f"{at_least}{count_noun(len(self.overtakers), 'later job')} started first",)
-        for job in self._jobs_longest_first()[:1]:
-            if self.lengths[job] >= SECOND:
-                longest = "" if self.is_cut_off or len(self.lengths) == 1 else " longest"
-                hours = self.usage[job] // (3600 * SECOND) if is_gpu(self.resource) else 0
-                used = f"{format_two_units(self.lengths[job])}{f', {hours:,} GPU-hours' if hours > 1 else ''}"
-                yield Ref.parse(job), f" used the needed resources{longest} ({at_least}{used})"
-
-    def clauses_naming_jobs(self) -> Iterator[Phrase]:
-        for words, jobs in zip(
-            ("in its way: ", "overtaken by "), self.blockers_and_overtakers(), strict=True
-        ):
-            if jobs:
-                yield words, "at least " if self.is_cut_off else "", RefList.of(*jobs)
-
-    def _jobs_longest_first(self) -> list[str]:
-        return sorted(self.lengths, key=lambda job: (-self.usage[job], -self.lengths[job], job))
-
-
-def rivals_on_nodes(case: Case, since: int, until: tuple[int, int]) -> Rivals:
-    """Return the other jobs that used the nodes a job waited for. This advances the State of `case`.
-
-    `since` is a time, and `until` a log position with its time.
-    """
-    state, cluster = case.state, case.cluster
-    first = _contended_resource_and_nodes(case)
-    if first is None:
-        return Rivals()
-    users = _NodeUsers(state, first, since)
-    own_manifest = next(state.pending_pods_of(state.queue.entities[first.entity])).manifest
-    for stored in cluster.log.read(state.position, until[0]):
-        event = EVENT_READER.decode_event(stored.type, stored.line)
-        fold(state, (event,))
-        users.follow(event)
-    entity = state.queue.entities.get(first.entity)
-    last = None if entity is None else find_contested_resource(state, entity, also_if_untried=True)
-    nodes = first.nodes | (last or first).nodes
-    uses = [each for each in users.uses if each.place in nodes and each.job != first.entity]
-    own_job = owning_job_of(cluster.manifest_at(own_manifest)["metadata"])
-    later = LaterArrivals(cluster, state, first.since, own_job)
-    others, is_cut_off = _uses_by_owner(cluster, uses, users.manifests, own_job, later)
-    rivals = _rivals_from_uses(others, until[1], first.resource)
-    rivals.releases = _releases_in(others)
-    rivals.nodes = nodes
-    rivals.is_cut_off = is_cut_off
-    return rivals
 
 
 class NodeRivals:
@@ -285,11 +221,6 @@ def _uses_by_owner(
         judged = replace(use, is_later=use.is_later and has_arrived_later[gang])
         named.append(judged if owner is None else replace(judged, job=owner, uid=""))
     return named, jobs != every
-
-
-def _contended_resource_and_nodes(case: Case) -> Contention | None:
-    entity = None if case.record is None else queue_entity_of(case.state, case.record)
-    return None if entity is None else find_contested_resource(case.state, entity)
 
 
 def rivals_in_kueue(case: Case, since: int, until: tuple[int, int]) -> Rivals:

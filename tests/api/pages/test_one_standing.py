@@ -2,11 +2,13 @@
 
 import pytest
 
+from ganger.audit.story.job_in_time import gang_timeline_of
 from ganger.audit.story.story import build_story_page
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.history.excerpt import Excerpt
+from ganger.history.timeline import window_from_log_start_to_now
 from ganger.interpreting.job_life import JobState
 from ganger.interpreting.workloads.jobs.pods_of_jobs import expand_job
 from ganger.report.projection import build_projection
@@ -177,3 +179,31 @@ def test_a_gang_is_idle_between_its_success_and_a_second_round(api):
     life = build_story_page(Excerpt(api.served.cluster, GANG)).life
     assert [each.activity for each in life.periods] == ["running", "idle", "running"]
     assert (life.state, life.waited_seconds) == ("running", 0)
+
+
+def test_the_figures_and_the_chart_of_a_page_are_those_of_the_life(api):
+    def check(*figures):
+        cluster = api.served.cluster
+        apply(api, node(f"elsewhere{cluster.position}", cpu="0"), seconds=0)
+        life = build_story_page(Excerpt(cluster, GANG)).life
+        text = Page(api.client.get(PAGE).raise_for_status().text).text
+        assert [each for each in figures if each not in text] == []
+        window = gang_timeline_of(
+            cluster, GANG, cluster.position, window_from_log_start_to_now(cluster)
+        ).window
+        waits = (each for each in life.periods if each.activity == "waiting")
+        assert window.contains(
+            max(parse_rfc3339(each.until) if each.until else api.clock.now() for each in waits)
+        )
+        return life.waited_seconds // 60, life.ran_seconds // 60
+
+    apply(api, node("n", cpu="1"), group("g", 2), seconds=3600)
+    apply(api, member("a"), member("b"), seconds=600)
+    assert check("70m waiting, since") == (70, 0)
+    apply(api, node("n", cpu="2"), seconds=120)
+    assert check("70m waited, until", "2m running on 1 node") == (70, 2)
+    delete(api, POD, "a", "b")
+    wait(api, 7140)
+    assert check("120m waiting, since", "3h10m waited in total", "2m ran") == (190, 2)
+    apply(api, member("c"), member("d"), seconds=180)
+    assert check("3h10m waited in total", "5m running on 1 node") == (190, 5)

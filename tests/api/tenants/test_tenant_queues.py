@@ -209,3 +209,26 @@ def test_report_names_the_queue_of_a_job_that_only_its_cache_has(api, tmp_path):
     require_tokens(api, tmp_path, ada={"namespaces": ["lab"]})
     for url in urls:
         assert "our-queue" in api.client.get(url, headers=READER).text, url
+
+
+def test_a_history_does_not_name_the_job_for_which_kueue_preempted(api, tmp_path):
+    def workload(key, *conditions):
+        made = _object(KUEUE, "Workload", key, podSets=[{"name": "main", "template": pod("x")}])
+        return made | {"status": {"conditions": list(conditions)}}
+
+    preemptor = workload("zzteam/zzurgent")
+    preemptor["metadata"]["uid"] = "1234"
+    evicted = {
+        "type": "Evicted",
+        "status": "True",
+        "reason": "Preempted",
+        "message": "Preempted to accommodate a workload (UID: 1234) due to reclamation within the cohort",
+        "lastTransitionTime": "2026-01-01T00:00:00Z",
+    }
+    _serve(api, tmp_path, "lab", [workload("lab/train"), preemptor], [workload("lab/train", evicted)])
+    path = "/namespaces/lab/workloads/train"
+    urls = (*(f"{GANGER_V1}{path}/history?view={view}" for view in ("entries", "story")), f"/ui{path}")
+    for url in urls:
+        assert "zzurgent" in api.client.get(url, headers=ADMIN).text, url
+        assert "in another namespace" in api.client.get(url, headers=READER).text, url
+    assert _leaks(api, urls) == {}

@@ -110,3 +110,24 @@ def test_only_a_long_story_folds_its_rounds(world, rounds, rows):
     deletions = [each for each in world.story().items if each.type == "PodDeleted"]
     assert (len(deletions), sum(each.count for each in deletions)) == (rows, rounds)
     assert all(len(each.kinds) == len(each.facts) for each in deletions)
+
+
+def test_a_wait_without_a_rejection_names_the_jobs_in_its_way(world):
+    world.apply(node("n", cpu="2"), pod("holder", cpu="1", restartPolicy="Never"))
+    world.apply(group("g", 2), member("a"), member("b"), wait=60)
+    world.apply(node("n", cpu="2") | {"spec": {"unschedulable": True}}, wait=60)
+    world.apply(node("n", cpu="2"), wait=60)
+    story = world.story()
+    waits = [each for each in story.items if LineKind.WAIT in each.kinds]
+    assert [bool(each.details and "in its way: Pod default/holder" in each.details) for each in waits] == [
+        each.blockers == ("Pod/default/holder",) for each in story.life.periods
+    ]
+
+
+def test_a_gang_that_lost_all_its_pods_says_how(world):
+    world.apply(HIGH, node("n", cpu="2"), group("g", 2), member("a"), member("b"), wait=60)
+    world.apply(pod("urgent", cpu="2", priorityClassName="high"), wait=600)
+    cause = "it was preempted by {}, and has no Pods left"
+    assert world.story().life.periods[-1].cause.summary == cause.format("Pod urgent")
+    hidden = build_story_page(Excerpt(world.cluster, Ref.parse(GANG)), sees=lambda each: "urgent" not in each)
+    assert hidden.life.periods[-1].cause.summary == cause.format("a Pod in another namespace")

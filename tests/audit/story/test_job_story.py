@@ -172,4 +172,4 @@ def test_preemptor_of_equal_priority_is_in_the_way_but_does_not_overtake(tmp_pat
     rivals = []
     with observed(tmp_path, changes) as cluster:
         build_story_page(Excerpt(cluster, Ref("Job", "default", "batch")), on_blockers=rivals.append)
-    assert rivals[-1].rivals.blockers_and_overtakers() == (["Job/default/urgent"], [])
+    assert (rivals[-1].jobs, rivals[-1].rivals.overtakers) == (["Job/default/urgent"], {})

@@ -7,7 +7,8 @@ from typing import NamedTuple
 
 import pytest
 
-from ganger.audit.story.past_job import PastCases
+from ganger.audit.periods.examination import case_in
+from ganger.audit.periods.sweep import Sweep
 from ganger.audit.story.story import build_story_page
 from ganger.cli.main import run
 from ganger.domain.kube.phrase import Audience, Ref
@@ -80,10 +81,11 @@ def admissions_in(record):
 def test_rivals_of_each_wait_are_the_admissions_in_its_flavor(record):
     """Each job of the record selects one flavor, and no two cohorts share a flavor."""
     admissions = sorted(admissions_in(record), key=lambda each: each.refused)
-    cases = PastCases(record)
+    sweep = Sweep(record)
     overtaken = 0
     for own in (each for each in admissions if each.refused):
-        case = cases.case_at(Ref.parse(own.job), own.refused)
+        state = sweep.state_at(own.refused)
+        case = case_in(record, state, state.at, Ref.parse(own.job))
         queued = queued_workload(case)
         if queued.admission.stops:
             continue
@@ -164,3 +166,11 @@ def test_a_tenant_reads_what_ended_its_wait(record, job, ending):
     assert f"it was admitted after {ending}" in facts
     assert set(re.findall(r"\b(nlp|speech|vision)/", " ".join(facts))) <= {ref.namespace}
     assert ("it preempted a Job in another namespace" in facts) == ("victims" in ending)
+
+
+def test_a_tenant_reads_no_name_of_a_preemptor_in_another_namespace(record):
+    excerpt = Excerpt(record, Ref.parse("Job/speech/hold"))
+    assert "preempted by Job vision/urgent-l6l82" in str(build_story_page(excerpt).items)
+    story = build_story_page(excerpt, sees=Audience.for_tenant("speech").sees)
+    assert "urgent" not in str(story)
+    assert "preempted by a Job in another namespace, " in str(story.items)

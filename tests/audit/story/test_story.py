@@ -142,11 +142,14 @@ def test_story_of_composite_has_a_wait_for_each_group_that_blocks(world):
     ]
 
 
-def test_the_job_that_had_the_room_longest_goes_by_gpu_hours(world):
+def test_a_story_ranks_the_jobs_in_its_way_as_its_life_does(world):
     world.apply(node("n", gpu=9), pod("small", gpu=1), pod("large", gpu=8), wait=1)
     world.apply(group("g", 1), pod("a", gpu=9, group="g"), wait=3600)
     world.delete(POD, "large", wait=3600)
-    assert "Pod large used the needed resources longest (1h, 8 GPU-hours)" in world.story().items[-1].facts
+    story = world.story()
+    assert story.life.periods[-1].blockers == ("Pod/default/small", "Pod/default/large")
+    assert "Pod small used the needed resources longest (2h, 2 GPU-hours)" in story.items[-1].facts
+    assert story.items[-1].details.endswith("in its way: Pods default/small, default/large")
 
 
 def test_deleted_composite_still_reports_its_missing_quorum(world):

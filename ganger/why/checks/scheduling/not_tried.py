@@ -21,6 +21,7 @@ from ganger.interpreting.describing.next_try import (
     describe_tasks_below_minimum,
     describe_uncounted_pods,
 )
+from ganger.interpreting.describing.stop_words import describe_stop
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.edits import Manifest, RecreateObjects
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Stage
@@ -108,11 +109,21 @@ def _too_few_pods_ahead_finding(case: Case, gang: Group) -> Finding:
 def _empty_group_findings(case: Case, unit: SchedulingUnit) -> Iterator[Finding]:
     if is_finished_or_remote(case):
         return
-    why = "no Pod names it as its group"
+    why = _describe_lack_of_pods(case, unit.group)
     if is_workload_admitted(case):
-        why = "Kueue has admitted it, but no job was found that owns this Workload and would create its Pods"
+        why = (
+            "Kueue has admitted it, but no job was found that owns this Workload and would create its Pods",
+        )
     # A group without Pods waits for another cause than one with too few.
-    yield replace(_not_tried_finding(unit, Code.SCHEDULING_MINIMUM, (why,)), members=(case.ref,))
+    yield replace(_not_tried_finding(unit, Code.SCHEDULING_MINIMUM, why), members=(case.ref,))
+
+
+def _describe_lack_of_pods(case: Case, group: Group | None) -> Phrase:
+    """A group with a condition was tried, so it has had Pods. A gang of another system need not have one."""
+    was_tried = group is not None and group.condition is not None
+    if (was_tried or (group is not None and group.foreign)) and (stops := case.read_stops().stops):
+        return "it ", *describe_stop(replace(stops[-1], ran_for=None)), ", and has no Pods left"
+    return ("it has no Pods left" if was_tried else "no Pod names it as its group",)
 
 
 def _why_not_attempted_finding(case: Case, unit: SchedulingUnit) -> Finding:
