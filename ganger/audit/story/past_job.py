@@ -8,15 +8,18 @@ from typing import Final
 
 from ganger.audit.periods.blockers import rivals_at_end_of_wait
 from ganger.audit.periods.examination import Examination, as_its_attempt_saw_it, case_in, examine
+from ganger.audit.periods.items import PeriodActivity
 from ganger.audit.periods.periods import JobPeriods, periods_of_job
 from ganger.audit.periods.rest_of_tree import root_above
 from ganger.audit.periods.sweep import Sweep
 from ganger.audit.periods.victims import victims_of_attempts
 from ganger.audit.story.attempts_for_others import without_attempts_for_others
+from ganger.audit.story.endings import Endings
 from ganger.audit.story.event_runs import EventRun, group_into_runs, pod_changes_by_position
+from ganger.audit.story.side_waits import SideWaits
 from ganger.audit.story.steps import StoryStep, build_steps, final_event
 from ganger.audit.story.stop_rows import NumberedStop, stops_by_step
-from ganger.audit.story.waits import StoryWait, WaitFinder
+from ganger.audit.story.waits import PeriodWaits, StoryWait
 from ganger.domain.errors import PluginError
 from ganger.domain.kube.kinds import WORKLOAD
 from ganger.domain.kube.phrase import always_visible
@@ -34,6 +37,7 @@ from ganger.interpreting.workloads.jobs.registry import REPEATING_KINDS
 from ganger.interpreting.workloads.lives.ending import LifeState
 from ganger.interpreting.workloads.lives.runs import JobLife
 from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
+from ganger.store.chain import StoredEvent
 from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.doors.audit import (
@@ -147,14 +151,28 @@ class PastJob:
         if not (self.can_run or excerpt.ref.kind == WORKLOAD.name):
             return runs, [StoryStep(None, [run]) for run in runs]
         end = final_event(runs, life.deletion)
-        examine_refusal = partial(self._examine_refusal, {})
-        waits = WaitFinder(runs, job, examine_refusal, life.deletion, end).waits()
+        waits = self._waits_in(job, Endings(runs, life.deletion), end)
         for wait in (each for each in waits if each.is_spare):
             within = events[bisect_left(events, wait.runs[0].first) : bisect(events, wait.runs[-1].last)]
             wait.period.victims = {job: None for _, job in victims_of_attempts(excerpt.cluster, within)}
         return runs, build_steps(
             runs, [each for each in waits if each.runs or each.period.position > after], end
         )
+
+    def _waits_in(self, job: JobPeriods, endings: Endings, end: StoredEvent | None) -> list[StoryWait]:
+        """Return the waits to tell. After the event `end`, nothing is a wait."""
+        own = PeriodWaits(job, endings)
+        side = SideWaits(job, endings, partial(self._examine_refusal, {}))
+        for number, run in enumerate(endings.runs):
+            side.follow(number)
+            is_refusal = run.is_refusal and (end is None or run.first.position <= end.position)
+            if is_refusal and not own.take_refusal(run):
+                side.add_refusal(number)
+        beside = side.waits()
+        waits = [*own.waits(), *beside]
+        if [(each.activity, job.length(each)) for each in job.periods] == [(PeriodActivity.WAITING, 0)]:
+            waits = beside or waits or side.wait_until_instant_end()
+        return [each for each in waits if not each.is_sign_of_its_end]
 
     def _examine_refusal(self, known: dict[int, Examination | None], run: EventRun) -> Examination | None:
         if len(known) < _MAX_EXAMINED_REFUSALS:

@@ -7,6 +7,7 @@ from ganger.audit.periods.blockers import Blockers
 from ganger.audit.periods.waits import Doubt
 from ganger.audit.story.blocker_texts import summarize_blockers
 from ganger.audit.story.credit import Placement, needed_freers, placement_at, spare_room
+from ganger.audit.story.endings import GOT_ROOM, OTHER_CAUSE, PASSED, UNGATED, UNTOLD
 from ganger.audit.story.items import LineKind, StoryLine
 from ganger.audit.story.past_job import PastJob
 from ganger.audit.story.wait_ends import (
@@ -16,7 +17,7 @@ from ganger.audit.story.wait_ends import (
     job_that_unblocked,
     operations_that_ended,
 )
-from ganger.audit.story.waits import GOT_ROOM, OTHER_CAUSE, PASSED, UNGATED, UNTOLD, StoryWait
+from ganger.audit.story.waits import StoryWait
 from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.phrase import Audience, Ref, RefList
 from ganger.domain.kube.times import SECOND, rfc3339

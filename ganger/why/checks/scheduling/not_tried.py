@@ -54,6 +54,7 @@ class NotAttemptedCheck(Check):
     - `scheduling.minimum`: A gang has fewer Pods than its minimum, or a tree of groups has too few complete
       groups. If a group of the same Workload names an absent parent, ganger proposes to correct that name.
       A `minCount` above the Pods that its only job wants is named before these Pods exist.
+      If a gang has lost all its Pods, the cause names its last stop.
     - `scheduling.refusedTopology`: The gang requires a topology that ganger cannot honour.
       See docs/reference/scheduler.md#topology.
     - `scheduling.missingGroup`: The Pods' PodGroup, or its parent, does not exist. In Kubernetes 1.35, their
