@@ -77,7 +77,7 @@ def rivals_at_end_of_wait(sweep: Sweep, case: Case, last: int, until: int) -> Ri
     """
     state = sweep.state_at(case.state.position)
     entity = None if case.unit is None else case.unit.entity
-    first = entity and find_contested_resource(case.state, entity, also_if_untried=True)
+    first = None if entity is None else find_contested_resource(case.state, entity, also_if_untried=True)
     if first is None:
         return Rivals()
     since = state.at - 1  # a release can have the time of the rejection before it
@@ -85,7 +85,7 @@ def rivals_at_end_of_wait(sweep: Sweep, case: Case, last: int, until: int) -> Ri
     while state.position < last:
         sweep.fold_burst(last, rivals.follow)
     entity = state.queue.entities.get(first.entity)
-    if final := entity and find_contested_resource(state, entity, also_if_untried=True):
+    if entity is not None and (final := find_contested_resource(state, entity, also_if_untried=True)):
         rivals.use_nodes(first.nodes | final.nodes, since)
     return rivals.result(until)
 

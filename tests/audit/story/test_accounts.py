@@ -7,9 +7,11 @@ from ganger.audit.story.story import build_story_page
 from ganger.cli.text.history import render_story
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.phrase import Ref
+from ganger.domain.kube.times import SECOND
 from ganger.history.excerpt import Excerpt
 from support.objects.build import group, node, pod
 from support.questions.story_world import GANG, HIGH, member
+from support.running.advising import Advising
 
 CAUSE = "it needs 2 nodes with 1 cpu, and there is only 1"
 
@@ -112,16 +114,13 @@ def test_only_a_long_story_folds_its_rounds(world, rounds, rows):
     assert all(len(each.kinds) == len(each.facts) for each in deletions)
 
 
-def test_a_wait_without_a_rejection_names_the_jobs_in_its_way(world):
-    world.apply(node("n", cpu="2"), pod("holder", cpu="1", restartPolicy="Never"))
-    world.apply(group("g", 2), member("a"), member("b"), wait=60)
-    world.apply(node("n", cpu="2") | {"spec": {"unschedulable": True}}, wait=60)
-    world.apply(node("n", cpu="2"), wait=60)
-    story = world.story()
-    waits = [each for each in story.items if LineKind.WAIT in each.kinds]
-    assert [bool(each.details and "in its way: Pod default/holder" in each.details) for each in waits] == [
-        each.blockers == ("Pod/default/holder",) for each in story.life.periods
-    ]
+def test_a_wait_without_a_rejection_names_the_jobs_in_its_way(sqlite_store):
+    holder = pod("holder", cpu="1", node="n", restartPolicy="Never")
+    record = Advising(sqlite_store, node("n", cpu="1"), holder)
+    record.see(pod("late", cpu="1"), after_us=60 * SECOND)
+    record.see(node("elsewhere", cpu="0"), after_us=600 * SECOND)
+    (item,) = build_story_page(Excerpt(record.cluster, Ref.parse("Pod/default/late"))).items
+    assert (item.type, item.details) == ("PodAdded", "in its way: Pod default/holder")
 
 
 def test_a_gang_that_lost_all_its_pods_says_how(world):
