@@ -117,6 +117,14 @@ def test_equal_pods_are_examined_again_only_after_a_turn(sqlite_store, examined,
     assert len(examined) == expected
 
 
+def test_nominations_and_events_between_rejections_need_no_further_question(examined):
+    file = DATA / "recordings/clusters/foreign/coscheduling/gang-lacks-gpus.jsonl.zst"
+    with ganger.open(file) as cluster:
+        items = cluster.rejections(explain=True).items
+    assert len(items) > 20
+    assert len(examined) == 3  # the scheduler has three kinds of messages
+
+
 def test_newest_rejection_of_a_long_wait_is_examined_first(sqlite_store, examined):
     record = Advising(sqlite_store)
     for number in range(3):

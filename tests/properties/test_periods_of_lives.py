@@ -6,7 +6,7 @@ ganger schedules, and in a record, where the model is the scheduler.
 
 from collections import Counter
 from contextlib import closing
-from itertools import count, pairwise
+from itertools import count, islice, pairwise
 from random import Random
 from typing import NamedTuple
 
@@ -185,6 +185,14 @@ def assert_agrees_in_quiet_time(cluster, gang, life, seen):
     assert f"PodGroup/{gang}" not in period.blockers
 
 
+def assert_rejections_have_causes_of_their_periods(life, gang, rejections):
+    own = (each.cause for each in rejections if each.gang == f"PodGroup/{gang}")
+    for period in life.periods:
+        told = [kind_of_cause(each.code, each.outlook) for each in islice(own, period.rejections)]
+        if told and period.activity == "waiting":  # an earlier cause need not have outlasted its burst
+            assert told[-1] == kind_of_cause(period.cause.code, period.cause.outlook)
+
+
 def victims_in_log(cluster, gang):
     events = (each.payload for each in cluster.read_all_events())
     own = (
@@ -216,6 +224,7 @@ def test_periods_agree_with_the_model_and_with_why(tmp_path, kind, policy, seed)
                 assert period.until == following.since
                 assert (period.activity, period.cause) != (following.activity, following.cause)
             assert sum(each.rejections for each in life.periods) == counts[f"PodGroup/{gang}"]
+            assert_rejections_have_causes_of_their_periods(life, gang, rejections)
             assert {job for each in life.periods for job in each.victims} == victims_in_log(cluster, gang)
 
         for each in rejections if kind is Scheduled else ():  # a record's verdicts settle in a moment

@@ -12,13 +12,14 @@ from operator import attrgetter
 from typing import Final, NamedTuple
 
 from ganger.audit.periods.blockers import Blockers
+from ganger.audit.periods.cutter import JobTurns, OwnEvent
 from ganger.audit.periods.examination import Examination, case_in
 from ganger.audit.periods.items import PeriodActivity
 from ganger.audit.periods.rest_of_tree import lasting_changes_of_tree, root_above
 from ganger.audit.periods.sweep import BURST_US, Sweep
 from ganger.audit.periods.turns import WaitTurns, reasons_of
 from ganger.audit.periods.victims import reported_victims, victims_of_attempts
-from ganger.audit.periods.waits import Doubt, OwnEvent, Wait, WaitPart, cut_waits
+from ganger.audit.periods.waits import Doubt, Wait, WaitPart, cut_waits
 from ganger.domain import events as ev
 from ganger.domain.kube.times import LATEST
 from ganger.domain.state.state import State
@@ -40,10 +41,9 @@ from ganger.why.doors.audit import MAX_FOLLOWED_EVENTS, rivals_in_kueue
 
 MAX_EXAMINED_WAITS: Final = 50
 
+
 _NO_TURNS: Final = (ev.Advised.__name__, ev.NodesHeld.__name__, ev.HoldPaused.__name__)
 """The events of a job that change none of its causes."""
-
-_POSITION: Final = attrgetter("position")
 
 
 @dataclass
@@ -78,9 +78,13 @@ class JobPeriods(NamedTuple):
     def length_of(self, activity: PeriodActivity) -> int:
         return sum(self.length(each) for each in self.periods if each.activity is activity)
 
-    def period_at(self, position: int) -> Period:
-        """Return the period that had begun by a position, or else the first. There must be one."""
-        return self.periods[max(bisect(self.periods, position, key=_POSITION) - 1, 0)]
+    def period_at(self, position: int, at: int = LATEST) -> Period:
+        """Return the period that had begun by an event, or else the first. There must be one.
+
+        A period that time alone begins has the position of an earlier event, which is not part of it.
+        """
+        begun = bisect(self.periods, (position, at), key=attrgetter("position", "since"))
+        return self.periods[max(begun - 1, 0)]
 
 
 def periods_of_job(excerpt: Excerpt, history: ObjectLife, life: JobLife) -> JobPeriods:
@@ -111,12 +115,11 @@ class JobOutline:
         self._log = log = excerpt.cluster.log
         self._start = log.position_before_start()
         self._is_snapshot = excerpt.cluster.is_observed and is_snapshot_without_history(excerpt.cluster.state)
-        self._turns = WaitTurns(excerpt.ref.namespace, history.events, changes)
         reader = RejectionReader(excerpt.cluster)
         self._rejections = list(
             reader.read_containing(history.events, 0, excerpt.last_position, newest_first=False)
         )
-        self._events = self._own_events()
+        self._turns = JobTurns(self._own_events(), WaitTurns(excerpt.ref.namespace, history.events, changes))
         self._periods = list(self._uncut_periods())
         waiting = [at for at, each in enumerate(self._periods) if each.activity is PeriodActivity.WAITING]
         self.waits: dict[int, Wait] = {}
@@ -142,9 +145,9 @@ class JobOutline:
         job = JobPeriods(self._life.state, periods, self.excerpt.end_time)
         if periods:
             for rejection in self._rejections:
-                job.period_at(rejection.position).rejections.append(rejection)
+                job.period_at(rejection.position, rejection.at).rejections.append(rejection)
             for position, victim in self._victims(job):
-                job.period_at(position).victims[victim] = None
+                job.period_at(position, self._time_of(position)).victims[victim] = None
         return job
 
     def _victims(self, job: JobPeriods) -> Iterator[tuple[int, str]]:
@@ -190,7 +193,7 @@ class JobOutline:
 
     def _position_of(self, since: int) -> int:
         """Return the job's first event at a time, other than a rejection; without one, the log's position."""
-        events = self._events
+        events = self._turns.events
         for event in events[bisect_left(events, since, key=attrgetter("at")) :]:
             if event.at > since:
                 break
@@ -219,7 +222,6 @@ class JobOutline:
             last=last,
             until=until,
             is_over=period.until is not None,
-            events=self._events,
             turns=self._turns,
             case_in=self.case_in,
         )

@@ -1,18 +1,13 @@
-"""Finds the turns of a wait that need no State: the events after which its cause may be another.
+"""What the turns of a wait (`cutter.py`) rest on, as far as they need no State.
 
-1. The job's shape changes: a Pod is unlike the earlier Pods, a group's members change, or a spec is edited.
-2. The cluster changes in a way that concerns the job (`JobNeeds`).
-3. A rejection has new reasons (`KnownReasons`). Other figures and names are no other reasons.
-
-`exposure.py` has the turns that other jobs cause.
+The job's shape says which changes of the cluster concern it (`JobNeeds`). The shape changes when a Pod is
+unlike the earlier Pods, a group's members change, or a spec is edited.
 """
 
 from bisect import bisect
 from collections.abc import Hashable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property
-from operator import itemgetter
-from typing import NamedTuple
 
 import msgspec
 
@@ -25,9 +20,9 @@ from ganger.domain.objects import SchedulingSpec
 from ganger.domain.state.stored_manifests import SpecCache, read_pod
 from ganger.history.change_ranges import ChangeRanges
 from ganger.history.followed_pods import decode_in_order
-from ganger.history.history import MAX_PAUSE_US
 from ganger.history.lasting_changes import namespace_concerned_by
 from ganger.history.logged_rejections import LoggedRejection
+from ganger.history.times.moments import Moment
 from ganger.interpreting.describing.rejection_reasons import attempt_likeness, general_words
 from ganger.interpreting.findings.changes import Change
 from ganger.store.chain import StoredEvent
@@ -85,28 +80,33 @@ class WaitTurns:
         self._events = events
         self._changes = changes
 
-    def has_turn(self, after: int, until: int) -> bool:
-        """Whether an examination at the position `after` is out of date at `until`."""
-        return self._edit_at(until)[0] > after or any(self.changes_between(after, until))
+    def edits_between(self, after: int, last: int) -> list[Moment]:
+        """Return the events at which the job's shape changed."""
+        if after >= last:
+            return []
+        return [moment for moment, _ in self._needs[self._count_until(after) : self._count_until(last)]]
 
     def changes_between(self, after: int, before: int) -> Iterator[Change]:
         """Yield the changes of the cluster that concern the job, in order. Both positions are exclusive."""
         changes = self._changes.between(after, before, self._namespace)
-        return (each for each in changes if self._edit_at(each.position)[1].is_concerned_by(each))
+        return (each for each in changes if self._needs_at(each.position).is_concerned_by(each))
 
-    def _edit_at(self, position: int) -> tuple[int, JobNeeds]:
-        return self._edits[bisect(self._edits, position, key=itemgetter(0)) - 1]
+    def _needs_at(self, position: int) -> JobNeeds:
+        return self._needs[self._count_until(position) - 1][1]
+
+    def _count_until(self, position: int) -> int:
+        return bisect(self._needs, position, key=lambda each: each[0].position)
 
     @cached_property
-    def _edits(self) -> list[tuple[int, JobNeeds]]:
-        """The positions at which the job's shape changed, each with the needs from then on."""
+    def _needs(self) -> list[tuple[Moment, JobNeeds]]:
+        """The moments at which the job's shape changed, each with the needs from then on."""
         shape = _JobShape(self._namespace)
-        edits = [(0, shape.needs)]
+        needs = [(Moment(0, 0), shape.needs)]
         for event in decode_in_order(self._events):
             is_edit = shape.apply(event.payload)
             if is_edit:
-                edits.append((event.position, shape.needs))
-        return edits
+                needs.append((Moment(event.position, event.at), shape.needs))
+        return needs
 
 
 class _JobShape:
@@ -170,43 +170,3 @@ def reasons_of(rejection: LoggedRejection) -> Hashable:
     return rejection.reasons, general_words(rejection.message) if attempt is None else attempt_likeness(
         attempt
     )
-
-
-class RefusalSign(NamedTuple):
-    """The `subject` was refused at the time `at`. Its `reasons` have no figures or names."""
-
-    subject: str
-    at: int
-    reasons: Hashable
-
-    def is_in_round_of(self, earlier: "RefusalSign") -> bool:
-        """Whether it only says of another Pod what was just said."""
-        is_soon = self.at - earlier.at <= MAX_PAUSE_US
-        return is_soon and self.reasons == earlier.reasons and self.subject != earlier.subject
-
-
-class KnownReasons:
-    """The reasons that the last cause explains, until the next turn.
-
-    A cause that may pass by itself explains only its own round, until it is found a second time.
-    """
-
-    def __init__(self) -> None:
-        self._cause_key: Hashable = None
-        self._examined: RefusalSign | None = None
-        self._reasons: set[Hashable] = set()
-
-    def explains(self, refusal: RefusalSign) -> bool:
-        if self._examined is None:
-            return False
-        return refusal.reasons in self._reasons or refusal.is_in_round_of(self._examined)
-
-    def add(self, examined: RefusalSign, cause_key: Hashable, *, needs_change: bool) -> None:
-        """Note the result of an examination."""
-        is_confirmed = cause_key == self._cause_key
-        if not is_confirmed:
-            self._reasons.clear()
-        if needs_change or is_confirmed:
-            self._reasons.add(examined.reasons)
-        self._cause_key = cause_key
-        self._examined = examined

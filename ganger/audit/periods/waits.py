@@ -1,29 +1,28 @@
 """Cuts a wait where its cause or its outlook changes.
 
-`why` is asked at the beginning of a wait, and after each *turn*:
+`why` is asked at the beginning of a wait, and after each turn of `cutter.py`. No rejection need follow when
+a cause passes, so these are turns, too:
 
-1. an event of the job itself. A rejection is a turn only if its reasons are new;
-2. a change of the cluster that concerns the job (`JobNeeds`);
-3. an event of another job that can reach the present cause (`exposure.py`);
-4. the end of a usual delay, if the cause is one that passes with time.
+- an event of a Pod that comes or goes, if it can reach the present cause (`exposure.py`);
+- the end of a usual delay, if the cause is one that passes with time.
 
-The turns of one burst share an examination. After `MAX_EXAMINATIONS`, the examinations of a wait move apart,
-so that their number grows only with the logarithm of its length.
+The turns of one burst share an examination: at its last rejection, or else at its end. After
+`MAX_EXAMINATIONS`, the examinations move apart, so that their number grows only with the logarithm of the
+wait's length.
 """
 
 import enum
-from bisect import bisect
 from collections import deque
-from collections.abc import Callable, Hashable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from operator import attrgetter
 from typing import Final, NamedTuple
 
 from ganger.audit.periods.blockers import Blockers, BlockerSearch
+from ganger.audit.periods.cutter import Cutter, JobTurns, is_same_cause
 from ganger.audit.periods.examination import Examination, RecordedLists, examine
-from ganger.audit.periods.exposure import Exposure, Reach
+from ganger.audit.periods.exposure import Reach
 from ganger.audit.periods.sweep import BURST_US, Sweep
-from ganger.audit.periods.turns import WaitTurns
 from ganger.domain import events as ev
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.state import State
@@ -54,14 +53,6 @@ class Doubt(enum.Enum):
     NOT_LOGGED = enum.auto()
 
 
-class OwnEvent(NamedTuple):
-    """An event of the waiting job. That of a rejection has its `reasons`, without figures and names."""
-
-    position: int
-    at: int
-    reasons: Hashable = None
-
-
 class Wait(NamedTuple):
     """A time in which a job waited: from `first`, until the time `until`. `last` is its last position.
 
@@ -72,8 +63,7 @@ class Wait(NamedTuple):
     last: int
     until: int
     is_over: bool
-    events: Sequence[OwnEvent]
-    turns: WaitTurns
+    turns: JobTurns
     case_in: Callable[[State, int], Case | None]
 
 
@@ -98,9 +88,9 @@ class _Appointment(NamedTuple):
 def cut_waits(sweep: Sweep, waits: Iterable[Wait]) -> list[list[WaitPart]]:
     """Return the parts of each wait. The waits can be of many jobs: they share one pass through the log."""
     lists = RecordedLists(sweep.cluster.log)
-    cutters = [_Cutter(wait, sweep, lists) for wait in waits]
-    ahead = deque(sorted(cutters, key=attrgetter("due")))
-    begun: list[_Cutter] = []
+    followers = [_Follower(wait, sweep, lists) for wait in waits]
+    ahead = deque(sorted(followers, key=attrgetter("due")))
+    begun: list[_Follower] = []
     while ahead or begun:
         first = min([*begun, *([ahead[0]] if ahead else [])], key=attrgetter("due"))
         listeners = [each for each in begun if each.listens]
@@ -112,10 +102,10 @@ def cut_waits(sweep: Sweep, waits: Iterable[Wait]) -> list[list[WaitPart]]:
         first.visit()
         if first.is_done:
             begun.remove(first)
-    return [each.parts for each in cutters]
+    return [each.parts for each in followers]
 
 
-def _fold_burst(sweep: Sweep, until: int, listeners: Sequence["_Cutter"]) -> None:
+def _fold_burst(sweep: Sweep, until: int, listeners: Sequence["_Follower"]) -> None:
     def follow(event: ev.Event) -> None:
         for each in listeners:
             each.follow(event)
@@ -131,7 +121,7 @@ def _fold_burst(sweep: Sweep, until: int, listeners: Sequence["_Cutter"]) -> Non
         each.look_at_burst()
 
 
-class _Cutter:
+class _Follower:
     """Follows one wait. It needs a `visit` at the position `due`, and while it `listens`, each event."""
 
     def __init__(self, wait: Wait, sweep: Sweep, lists: RecordedLists) -> None:
@@ -143,11 +133,10 @@ class _Cutter:
         self._lists = lists
         self._listens_from = wait.last - MAX_FOLLOWED_EVENTS
         self._state: State | None = None
-        """The State of the sweep, while the cutter listens."""
+        """The State of the sweep, while the follower listens."""
         self._looked_at = 0
-        self._exposure = Exposure()
+        self._cutter = Cutter(wait.turns)
         self._search: BlockerSearch | None = None
-        self._reasons: set[Hashable] = set()
         self._examined = Moment(wait.first.position - 1, wait.first.now)
         self._last_event_turn = wait.first.now
         self._count = 0
@@ -167,7 +156,7 @@ class _Cutter:
         assert self._state is not None
         if self._search is not None:
             self._search.follow(event)
-        if self._hit is None and self._exposure.is_hit_by(self._state, event.payload):
+        if self._hit is None and self._cutter.exposure.is_hit_by(self._state, event.payload):
             self._hit = Moment(event.position, event.at)
 
     def look_at_burst(self) -> None:
@@ -175,10 +164,9 @@ class _Cutter:
         state = self._state
         if state is None or self._has_foreign_turn:
             return
-        changes = self._sweep.changes_of_stays(self._looked_at, state.position)
+        stay = self._cutter.turn_of_stays(self._sweep, self._looked_at, state.position)
         self._looked_at = state.position
-        near = (moment for moment, nodes in changes if self._exposure.includes_any(state, nodes))
-        turn = min(filter(None, (self._hit, next(near, None))), default=None)
+        turn = min(filter(None, (self._hit, stay)), default=None)
         if turn is None:
             return
         self._has_foreign_turn = True
@@ -201,9 +189,8 @@ class _Cutter:
             self.is_done = True
             return
         state, case, found = self._examine(appointment)
-        is_new = self._note(appointment.turn, found)
-        self._note_reasons(appointment.position, found, is_new=is_new)
-        self._exposure = Exposure() if found is None else found.exposure
+        self._note(appointment.turn, found)
+        self._cutter.note(found, appointment.turn.position, appointment.position)
         self._state = None
         if state is not None and case is not None and found is not None:
             self._listen(state, case, found, appointment)
@@ -224,35 +211,26 @@ class _Cutter:
             return state, case, found if found is not None and found.explains_wait else None
         return None, None, None
 
-    def _note(self, turn: Moment, found: Examination | None) -> bool:
-        """Begin a part at `turn` if the cause is new, and return whether it is."""
+    def _note(self, turn: Moment, found: Examination | None) -> None:
+        """Begin a part at `turn` if the cause is new."""
         parts = self.parts
-        if parts and _is_same_cause(parts[-1].examination, found):
+        if parts and is_same_cause(parts[-1].examination, found):
             if found is not None and found.code == Code.SCHEDULING_MINIMUM and not self._wait.is_over:
                 parts[-1].examination = found  # a wait that lasts must count the Pods that exist now
-            return False
-        if parts and turn.now - parts[-1].first.now < BURST_US:  # that cause did not outlast its burst
+            return
+        if parts and self._is_in_burst_of_cause(turn):  # that cause did not outlast its burst
             turn, self._search = parts.pop().first, None
-            if parts and _is_same_cause(parts[-1].examination, found):
-                return True
+            if parts and is_same_cause(parts[-1].examination, found):
+                return
         elif parts:
             self._end_search(turn.now)
         parts.append(WaitPart(turn, found))
-        return True
 
     def _end_search(self, until: int) -> None:
         if self._search is not None:
             with left_out_if_unreadable():
                 self.parts[-1].blockers.merge(self._search.result(until))
         self._search = None
-
-    def _note_reasons(self, position: int, found: Examination | None, *, is_new: bool) -> None:
-        """A cause that may pass by itself explains later rejections only if it is found a second time."""
-        if is_new:
-            self._reasons.clear()
-        if not is_new or (found is not None and found.needs_change):
-            self._reasons.update(each.reasons for each in self._events_in(self._examined.position, position))
-            self._reasons.discard(None)
 
     def _listen(self, state: State, case: Case, found: Examination, appointment: _Appointment) -> None:
         if found.exposure.reach is Reach.NONE:
@@ -267,20 +245,13 @@ class _Cutter:
             self._search.go_on_with(state, case, found, since)
         self._state, self._looked_at = state, state.position
 
-    def _events_in(self, after: int, last: int) -> Sequence[OwnEvent]:
-        events, position = self._wait.events, attrgetter("position")
-        return events[bisect(events, after, key=position) : bisect(events, last, key=position)]
-
     def _next_logged_turn(self) -> Moment | None:
-        """Return the first turn after the last examination that can be found without a State."""
-        wait, after = self._wait, self._examined.position
-        new = (each for each in self._events_in(after, wait.last) if each.reasons not in self._reasons)
-        turn = next((Moment(each.position, each.at) for each in new), None)
-        if self._exposure.reach is not Reach.NONE and after < self._listens_from:
-            start = Moment(self._listens_from, self._time_of(self._listens_from))
-            turn = min(turn or start, start)
-        change = next(wait.turns.changes_between(after, turn.position if turn else wait.last + 1), None)
-        return turn if change is None else Moment(change.position, change.at)
+        """Return the cutter's next turn, or the earlier moment from which other jobs can be followed."""
+        turn = self._cutter.next_logged_turn(self._wait.last)
+        if self._cutter.exposure.reach is Reach.NONE or self._examined.position >= self._listens_from:
+            return turn
+        start = Moment(self._listens_from, self._time_of(self._listens_from))
+        return min(turn or start, start)
 
     def _time_of(self, position: int) -> int:
         return next((each.at for each in self._log.search_positions([position])), self._examined.now)
@@ -297,45 +268,39 @@ class _Cutter:
         return _Appointment(position, Moment(position, end), end)
 
     def _appointment_for(self, turn: Moment) -> _Appointment | None:
-        """Return when to examine the job after a turn; None if the wait is over by then."""
-        wait, settled = self._wait, turn.now + BURST_US
-        if self._count >= MAX_EXAMINATIONS:
-            paused = self._examined.now + (self._examined.now - wait.first.now) // _LATE_PAUSE_SHARE
-            if paused > settled:
-                self.parts[-1].doubt = Doubt.MANY_TURNS
-                settled = paused
-        is_cut_short = wait.is_over and settled >= wait.until
-        ends_soon = wait.is_over and wait.until - turn.now <= MAX_PAUSE_US
-        # What changes in the last burst before a start is the repair, and not the cause.
-        if self.parts and (is_cut_short or (ends_soon and self._is_in_burst_of_rejection(turn))):
-            return None
+        """Return when to examine the job after a turn; None if the turn only ends the wait."""
+        wait, settled = self._wait, self._end_of_burst(turn)
         end = min(max(self._log.position_at(settled), turn.position), wait.last)
-        own = self._events_in(turn.position - 1, end)
-        rejections = [each.position for each in own if each.reasons is not None]
+        own = (each for each in wait.turns.events_in(turn.position - 1, end) if each.at >= settled - BURST_US)
+        rejection = max((each.position for each in own if each.reasons is not None), default=None)
+        if self._is_repair(turn, settled, is_rejected=rejection is not None):
+            return None
+        if rejection is not None:
+            end = end_of_decision(self._log, rejection)
         if self._sweep.cluster.state.is_observe_only:
-            if rejections and ends_soon:
-                end = rejections[-1]  # a moment later, the Pods may have their nodes
             end = min(max(end, self._lists.end_at(self._time_of(turn.position))), wait.last)
-        elif rejections and (
-            is_cut_short
-            or (ends_soon and not self._is_rejected_after(end))
-            or not self._has_turn_between(rejections[-1], end)
-        ):
-            end = end_of_decision(self._log, rejections[-1])  # as `rejections` examines it
         return _Appointment(end, turn)
 
-    def _is_rejected_after(self, position: int) -> bool:
-        return any(each.reasons is not None for each in self._events_in(position, self._wait.last))
+    def _end_of_burst(self, turn: Moment) -> int:
+        settled = turn.now + BURST_US
+        paused = self._examined.now + (self._examined.now - self._wait.first.now) // _LATE_PAUSE_SHARE
+        if self._count < MAX_EXAMINATIONS or paused <= settled:
+            return settled
+        self.parts[-1].doubt = Doubt.MANY_TURNS
+        return paused
 
-    def _is_in_burst_of_rejection(self, turn: Moment) -> bool:
-        """Whether a turn follows the wait's last rejection, and within the burst that began its cause."""
-        is_in_burst = turn.now - self.parts[-1].first.now < BURST_US
-        return is_in_burst and self._is_rejected_after(0) and not self._is_rejected_after(turn.position - 1)
+    def _is_repair(self, turn: Moment, settled: int, *, is_rejected: bool) -> bool:
+        """Whether a turn comes just before the end of the wait, so that it leads to no further cause.
 
-    def _has_turn_between(self, rejection: int, end: int) -> bool:
-        after = end_of_decision(self._log, rejection)
-        return bool(self._events_in(after, end)) or any(self._wait.turns.changes_between(after, end + 1))
+        In the burst that began a cause, an examination replaces that cause. Only a rejection may do that
+        in the seconds that Pods take to start.
+        """
+        wait = self._wait
+        if not (self.parts and wait.is_over):
+            return False
+        if self._is_in_burst_of_cause(turn):
+            return not is_rejected and wait.until - turn.now <= MAX_PAUSE_US
+        return settled >= wait.until
 
-
-def _is_same_cause(one: Examination | None, other: Examination | None) -> bool:
-    return one is other if one is None or other is None else one.has_cause_of(other)
+    def _is_in_burst_of_cause(self, turn: Moment) -> bool:
+        return turn.now - self.parts[-1].first.now <= BURST_US

@@ -1,4 +1,4 @@
-"""The causes and the jobs of rejections: what `why` said when each wait began.
+"""The causes and the jobs of rejections: what `why` said where `periods/at_rejections.py` asks it.
 
 Start with `waits.py`.
 """

@@ -9,7 +9,6 @@ seems to fit, it is examined again a second later, when the other changes of tha
 from typing import Final, NamedTuple
 
 from ganger.audit.periods.examination import NO_CAUSE, Examination, RecordedLists, case_in, examine
-from ganger.audit.periods.exposure import Reach
 from ganger.audit.periods.sweep import BURST_US, Sweep
 from ganger.audit.rejection_items import RejectionCause
 from ganger.domain import events as ev
@@ -28,12 +27,8 @@ from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT
 from ganger.why.case.case import Case
 from ganger.why.waiting.failed_checks import CheckGuard
-from ganger.worker.cluster import Cluster
 
 _MAX_CACHED: Final = 20_000
-
-_MAX_FOLDED: Final = 20_000
-"""After so many events, a new examination is cheaper than following the other jobs."""
 
 
 class ExaminedGang(NamedTuple):
@@ -80,11 +75,11 @@ def deletes_gang(gang: str, event: StoredEvent) -> bool:
 class PastGangs:
     """Looks at gangs as they were when they were rejected. It is fastest in the order of the log."""
 
-    def __init__(self, cluster: Cluster, cache: ExaminationCache) -> None:
-        self._cluster = cluster
+    def __init__(self, sweep: Sweep, cache: ExaminationCache) -> None:
+        self._cluster = cluster = sweep.cluster
         self._log = cluster.log
         self._cache = cache
-        self._sweep = Sweep(cluster)
+        self._sweep = sweep
         self._later_sweep = Sweep(cluster)
         self._lists = RecordedLists(cluster.log)
 
@@ -107,28 +102,6 @@ class PastGangs:
             examined = examined._replace(found=examined.found._replace(findings=()))
             self._cache.put(key, examined)
         return examined
-
-    def have_others_outdated(self, found: Examination, rejection: LoggedRejection) -> bool:
-        """Whether other jobs have caused a turn between an examination and a later rejection.
-
-        Only the Pods that stay matter. What the others do to a rejection shows in its reasons.
-        """
-        after = found.position
-        if found.exposure.reach is Reach.NONE or rejection.position <= after:
-            return False
-        if rejection.position - after > _MAX_FOLDED:
-            return True
-        is_outdated = self._cache.outdated.get((after, rejection.position))
-        if is_outdated is None:
-            changes = self._sweep.changes_of_stays(after, rejection.position)
-            state = self._sweep.state_at(rejection.position)
-            is_outdated = any(found.exposure.includes_any(state, nodes) for _, nodes in changes)
-            self._cache.outdated.put((after, rejection.position), is_outdated)
-        return is_outdated
-
-    def keep_following(self, *, is_needed: bool) -> None:
-        """Say whether `have_others_outdated` will be asked about an examination that was already made."""
-        self._sweep.may_skip = not is_needed
 
     def job_of(self, rejection: LoggedRejection) -> str:
         case = _case_of(self._sweep, rejection, self._position_to_examine(rejection))

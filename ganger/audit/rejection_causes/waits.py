@@ -1,28 +1,26 @@
-"""Gives each rejection the latest examination up to its position, and folds equal causes into waits.
+"""Gives rejections their causes for one reader, and folds equal causes into waits.
 
-The turns are those of a job's periods, but only a rejection is examined: the first after each turn. So a
-rejection has the outlook of its own position, and the same cause in each page and each period.
+`periods/at_rejections.py` decides where `why` is asked. That depends only on earlier events, so a rejection
+has the same cause in each page and each period.
 
-Time may run out, so the newest stretches (`stretches.py`) come first. But a State moves only forward, and an
-earlier State is costly to load. So stretches are examined in batches, each in the order of the log.
+Time may run out, so the newest parts of waits come first. But a State moves only forward, and an earlier
+State is costly to load. So the parts are examined in batches, each in the order of the log.
 """
 
-from collections import defaultdict
-from collections.abc import Callable, Container, Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Hashable, Iterator, Mapping, Sequence
 from itertools import groupby, islice
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from ganger.audit.periods.examination import Examination
-from ganger.audit.periods.exposure import Reach
-from ganger.audit.periods.turns import KnownReasons, RefusalSign, reasons_of
+from ganger.audit.periods.at_rejections import RejectedWait, RejectionPass
+from ganger.audit.periods.sweep import Sweep
 from ganger.audit.rejection_causes.examination import (
     ExaminationCache,
     ExaminedGang,
     PastGangs,
     deletes_gang,
 )
-from ganger.audit.rejection_causes.stretches import PendingTimes, Stretch
+from ganger.audit.rejection_causes.pending import PendingTimes
 from ganger.audit.rejection_items import Rejection, RejectionCause, to_item
 from ganger.audit.rejections import (
     Paging,
@@ -35,7 +33,6 @@ from ganger.domain.kube.phrase import Audience, always_visible
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.history.logged_rejections import LoggedRejection
 from ganger.history.selection import parse_period
-from ganger.interpreting.findings.finding import Outlook
 from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.why.waiting.overview import CheckTimeLimit
 from ganger.worker.cluster import Cluster
@@ -81,7 +78,9 @@ class WaitExaminer:
         unwanted: Callable[[], bool] = lambda: False,
     ) -> None:
         self._cluster = cluster
-        self._past = PastGangs(cluster, cache or ExaminationCache())
+        sweep, cache = Sweep(cluster), cache or ExaminationCache()
+        self._past = PastGangs(sweep, cache)
+        self._pass = RejectionPass(sweep, self._examine_if_possible, self._has_time, cache.outdated)
         self._time_limit = CheckTimeLimit(deadline)
         self._sees = sees
         self._may_ask_why = may_ask_why
@@ -162,46 +161,48 @@ class WaitExaminer:
         if not allowed:
             return []
         allowed.sort(key=attrgetter("position"), reverse=True)
-        times: list[Sequence[Stretch]] = []
+        times: list[RejectedWait] = []
         examinations: dict[int, ExaminedGang] = {}
-        for batch in self._in_batches(self._stretches_by_urgency(allowed, until, times)):
-            examinations.update(self._examine(batch))
-        waits = [wait for stretches in times for wait in self._join_into_waits(stretches, examinations)]
+        for batch in self._in_batches(self._parts_by_urgency(allowed, until, times)):
+            examinations.update(self._pass.examinations_of(batch))
+        waits = [wait for time in times for wait in self._fold(time, examinations)]
         asked = {each.position for each in rejections}
         self.codes.update(
             each.cause.code for wait in waits for each in wait if each.rejection.position in asked
         )
         return waits
 
-    def _stretches_by_urgency(
-        self, newest_first: Sequence[LoggedRejection], until: int | None, times: list[Sequence[Stretch]]
-    ) -> Iterator[Stretch]:
-        """Yield the stretches of some rejections, and with `until` the rest of their pending times.
+    def _parts_by_urgency(
+        self, newest_first: Sequence[LoggedRejection], until: int | None, times: list[RejectedWait]
+    ) -> Iterator[RejectedWait]:
+        """Yield the parts of waits that have some rejections, and with `until` the rest of those waits.
 
         Each pending time is added to `times` when it is read.
         """
         reader = PendingTimes(self._cluster, max(newest_first[0].position, until or 0))
-        by_position: dict[int, Stretch] = {}
-        yielded: set[Stretch] = set()
+        by_position: dict[int, RejectedWait] = {}
+        left: dict[RejectedWait, None] = {}
         for rejection in newest_first:
-            if rejection.position not in by_position and self._has_time():
-                times.append(reader.stretches_around(rejection))
-                by_position.update((each.position, part) for part in times[-1] for each in part.rejections)
-            stretch = by_position.get(rejection.position)
-            if stretch is not None and stretch not in yielded:
-                yielded.add(stretch)
-                yield stretch
+            is_new = rejection.position not in by_position
+            if is_new and self._has_time() and (time := reader.wait_around(rejection)):
+                times.append(time)
+                for each in reversed(time.split()):
+                    left[each] = None
+                    by_position.update((own.position, each) for own in each.rejections)
+            if (part := by_position.get(rejection.position)) is not None and part in left:
+                del left[part]
+                yield part
         if until is not None:
-            yield from (each for stretches in times for each in reversed(stretches) if each not in yielded)
+            yield from left
 
-    def _in_batches(self, stretches: Iterator[Stretch]) -> Iterator[list[Stretch]]:
+    def _in_batches(self, parts: Iterator[RejectedWait]) -> Iterator[list[RejectedWait]]:
         """Yield growing batches. At the pace of the last batch, each takes at most half of the time left."""
         before = self._time_limit.seconds_left()
         if before is None:
-            yield list(stretches)
+            yield list(parts)
             return
         size = 1
-        while batch := list(islice(stretches, size)):
+        while batch := list(islice(parts, size)):
             yield batch
             left = self._time_limit.seconds_left() or 0
             spent = before - left
@@ -211,49 +212,14 @@ class WaitExaminer:
                 size = max(1, int(size * left / (2 * spent)))
             before = left
 
-    def _examine(self, batch: Iterable[Stretch]) -> Iterator[tuple[int, ExaminedGang]]:
-        """Yield the position of each rejection with the examination that explains it, while there is time."""
-        steps = [(each, stretch) for stretch in batch for each in stretch.rejections]
-        steps.sort(key=lambda step: step[0].position)
-        known: defaultdict[Stretch, KnownReasons] = defaultdict(KnownReasons)
-        latest: dict[Stretch, ExaminedGang] = {}
-        followed_until = 0
-        for rejection, stretch in steps:
-            self._past.keep_following(is_needed=rejection.position <= followed_until)
-            if not self._may_ask_why(rejection.gang):
-                continue
-            sign = RefusalSign(rejection.gang, rejection.at, reasons_of(rejection))
-            if stretch in latest and self._is_outdated(latest[stretch].found, rejection, stretch):
-                known.pop(stretch, None)
-            if not known[stretch].explains(sign):
-                examined = self._examine_if_possible(rejection)
-                if examined is None:
-                    known.pop(stretch)
-                    latest.pop(stretch, None)
-                    continue
-                latest[stretch] = examined
-                if examined.found.exposure.reach is not Reach.NONE:
-                    followed_until = max(followed_until, stretch.rejections[-1].position)
-                known[stretch].add(sign, examined.found.cause_key, needs_change=examined.found.needs_change)
-            yield rejection.position, latest[stretch]
-        self._past.keep_following(is_needed=False)
-
-    def _is_outdated(self, found: Examination, rejection: LoggedRejection, stretch: Stretch) -> bool:
-        if rejection.position in stretch.after_placement and found.outlook is not Outlook.WAITING:
-            return True  # what kept such Pods from the nodes has ended
-        with left_out_if_unreadable():
-            has_no_time = found.exposure.reach is not Reach.NONE and not self._has_time()
-            return has_no_time or self._past.have_others_outdated(found, rejection)
-        return True
-
     def _examine_if_possible(self, rejection: LoggedRejection) -> ExaminedGang | None:
-        if self._has_time():
+        if self._may_ask_why(rejection.gang) and self._has_time():
             with left_out_if_unreadable():
                 return self._past.examine(rejection)
         return None
 
-    def _join_into_waits(
-        self, stretches: Iterable[Stretch], examinations: Mapping[int, ExaminedGang]
+    def _fold(
+        self, time: RejectedWait, examinations: Mapping[int, ExaminedGang]
     ) -> Iterator[list[_Explained]]:
         """Yield for each gang of a pending time its rejections in a row that have one cause and outlook."""
 
@@ -265,7 +231,9 @@ class WaitExaminer:
             audience = Audience(rejection.namespace, self._sees)
             return _Explained(rejection, examinations[rejection.position].render_for(audience))
 
-        examined = (each for part in stretches for each in part.rejections if each.position in examinations)
+        examined = (
+            each for each in time.rejections if each.position in examinations and self._may_ask_why(each.gang)
+        )
         for _, in_a_row in groupby(examined, key=key_of):
             for _, of_gang in groupby(sorted(in_a_row, key=attrgetter("gang")), key=attrgetter("gang")):
                 yield list(map(explained, of_gang))

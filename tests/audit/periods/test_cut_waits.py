@@ -14,6 +14,7 @@ from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.history.change_ranges import ChangeRanges
 from ganger.history.excerpt import Excerpt
+from ganger.interpreting.findings.finding import Outlook
 from ganger.testing.manifests import priority_class
 from support.objects.build import group, node, pod
 from support.paths import DATA
@@ -40,7 +41,7 @@ def gang(name, size, **spec):
 def outline(live, subject):
     excerpt = Excerpt(live.cluster, Ref.parse(subject))
     history = excerpt.object_lifetimes[-1]
-    changes = ChangeRanges(live.cluster, live.position)
+    changes = ChangeRanges(live.cluster, live.cluster.position)
     return JobOutline(excerpt, history, PastJob(excerpt).job_life(history), changes)
 
 
@@ -268,3 +269,21 @@ def test_time_alone_cuts_the_wait_for_a_scheduler_that_never_answers(sqlite_stor
 
     assert causes(life) == [("scheduling.noScheduler", "waiting"), ("scheduling.noScheduler", "unknown")]
     assert life.periods[1].since == "2026-01-01T00:05:01.000000Z"
+
+
+def test_rejection_does_not_count_in_a_period_that_time_alone_begins_after_it(sqlite_store, monkeypatch):
+    record = Advising(sqlite_store, node("n1", gpu=8))
+    record.see(job("p", group="g"), group("g", 2))
+    record.see(refused(job("p", group="g")), after_us=0)
+    rejected, examine = record.clock.now(), waits.examine
+    record.see(node("without-gpus"), after_us=7_200 * SECOND)
+
+    def with_patience_of_a_minute(case):
+        outlook = Outlook.WAITING if case.now - rejected < 60 * SECOND else Outlook.UNKNOWN
+        return examine(case)._replace(outlook=outlook, cause_key=outlook, needs_change=False)
+
+    monkeypatch.setattr(waits, "examine", with_patience_of_a_minute)
+    first, second = periods_of_jobs([outline(record, "PodGroup/default/g")])[0].periods
+
+    assert [each.position for each in first.rejections] == [second.position]
+    assert not second.rejections

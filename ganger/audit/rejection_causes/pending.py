@@ -1,19 +1,18 @@
-"""Reads which rejections of a scheduler can share an examination. This needs no State.
+"""Reads which rejections wait together. This needs no State, and no life of a job.
 
-A group is pending until a member gets a node, or the group is deleted. The equal Pods of a job without a
-group are pending together, until none of the rejected Pods is left. The turns of `periods/turns.py` divide
-that time into *stretches*. They depend only on earlier events, so they are the same for each page and period.
+A group is pending until a member gets a node, or the group is deleted. That also holds for its spare Pods in
+a run. The equal Pods of a job without a group are pending together, until none of the rejected Pods is left.
 """
 
 from bisect import bisect
 from collections import defaultdict
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
 from operator import attrgetter
 from typing import Final, NamedTuple
 
 import msgspec
 
+from ganger.audit.periods.at_rejections import RejectedWait
 from ganger.audit.periods.turns import WaitTurns, pod_likeness
 from ganger.audit.rejection_causes.examination import deletes_gang, ends_wait
 from ganger.domain import events as ev
@@ -32,36 +31,13 @@ _LONGEST_PREFIX: Final = 52
 """A Pod's name keeps so much of a long job name, besides an index and a random suffix."""
 
 
-@dataclass(eq=False)
-class Stretch:
-    """Rejections without a turn between them, in order.
-
-    `after_placement` has the positions of those that follow the placement of an equal Pod.
-    """
-
-    rejections: list[LoggedRejection] = field(default_factory=list)
-    after_placement: set[int] = field(default_factory=set)
-
-
 class _PendingTime:
     """The rejections of a group, or of the equal Pods of a job, while they lack nodes."""
 
-    def __init__(self, turns: WaitTurns) -> None:
-        self._turns = turns
+    def __init__(self) -> None:
         self.rejections: list[LoggedRejection] = []
-        self.placements: list[int] = []
+        self.placements: list[StoredEvent] = []
         self.pending: set[str] = set()
-
-    def split_at_turns(self) -> list[Stretch]:
-        stretches = [Stretch(self.rejections[:1])]
-        for rejection in self.rejections[1:]:
-            previous = stretches[-1].rejections[-1].position
-            if self._turns.has_turn(previous, rejection.position):
-                stretches.append(Stretch())
-            elif bisect(self.placements, previous) < bisect(self.placements, rejection.position):
-                stretches[-1].after_placement.add(rejection.position)
-            stretches[-1].rejections.append(rejection)
-        return stretches
 
 
 class _Version(NamedTuple):
@@ -81,12 +57,12 @@ class PendingTimes:
         self._reader = RejectionReader(cluster)
         self._changes = ChangeRanges(cluster, last)
         self._pod_specs = SpecCache()
-        self._by_position: dict[int, _PendingTime] = {}
+        self._by_position: dict[int, RejectedWait] = {}
 
-    def stretches_around(self, rejection: LoggedRejection) -> list[Stretch]:
-        """Return the stretches of a rejection's pending time; none if the log was pruned meanwhile."""
+    def wait_around(self, rejection: LoggedRejection) -> RejectedWait | None:
+        """Return the pending time of a rejection; None if the log was pruned meanwhile."""
         if rejection.stage is not Stage.SCHEDULING:  # it includes its repeats, and has one cause
-            return [Stretch([rejection])]
+            return RejectedWait.of_job([rejection], (), WaitTurns(rejection.namespace, (), self._changes))
         if rejection.position not in self._by_position:
             gang = rejection.gang
             histories = {gang: list(self._log.history(gang, until=self._last))}
@@ -97,8 +73,7 @@ class PendingTimes:
                 for subject, event in self._log.events_with_their_subject(others, until=self._last):
                     histories.setdefault(subject, []).append(event)
             self._follow(owner, histories)
-        time = self._by_position.get(rejection.position)
-        return [] if time is None else time.split_at_turns()
+        return self._by_position.get(rejection.position)
 
     def _versions_of(self, gang: str, history: Iterable[StoredEvent]) -> Iterator[_Version]:
         ref = Ref.parse(gang)
@@ -122,8 +97,8 @@ class PendingTimes:
             if any(each.owner == owner for each in versions[gang])
         }
         events = [event for history in own.values() for event in history]
-        turns = WaitTurns(owner.namespace, events, self._changes)
-        by_likeness: defaultdict[Hashable, _PendingTime] = defaultdict(lambda: _PendingTime(turns))
+        times: dict[_PendingTime, None] = {}
+        by_likeness: defaultdict[Hashable, _PendingTime] = defaultdict(_PendingTime)
         likeness_by_gang: dict[str, Hashable] = {}
         for gang, step in sorted(self._steps_of(own, events), key=lambda each: each[1].position):
             version = _version_at(versions[gang], step)
@@ -136,12 +111,16 @@ class PendingTimes:
             time = by_likeness[version.likeness]
             if isinstance(step, StoredEvent):
                 if not deletes_gang(gang, step):
-                    time.placements.append(step.position)
+                    time.placements.append(step)
             elif is_rejected:
                 time.rejections.append(step)
                 time.pending.add(gang)
                 likeness_by_gang[gang] = version.likeness
-                self._by_position[step.position] = time
+                times[time] = None
+        changes = WaitTurns(owner.namespace, events, self._changes)
+        for time in times:
+            wait = RejectedWait.of_job(time.rejections, time.placements, changes)
+            self._by_position.update((each.position, wait) for each in time.rejections)
 
     def _steps_of(
         self, histories: Mapping[str, Sequence[StoredEvent]], events: Sequence[StoredEvent]

@@ -1,0 +1,104 @@
+"""Decides how long an examination of a waiting job holds: until the next *turn*. A turn is
+
+1. an event of the job itself. A rejection is a turn only if its reasons are new;
+2. a change of the cluster that concerns the job (`JobNeeds`);
+3. a change of the Pods that stay on the nodes which the present cause is about (`exposure.py`).
+
+`waits.py` asks `why` after each turn, and `at_rejections.py` only where a rejection follows one.
+"""
+
+from bisect import bisect
+from collections.abc import Hashable, Iterable, Iterator, Sequence
+from operator import attrgetter
+from typing import Final, NamedTuple
+
+from ganger.audit.periods.examination import Examination
+from ganger.audit.periods.exposure import Exposure
+from ganger.audit.periods.sweep import Sweep
+from ganger.audit.periods.turns import WaitTurns
+from ganger.history.times.moments import Moment
+from ganger.interpreting.findings.finding import Outlook
+
+_POSITION: Final = attrgetter("position")
+
+
+class OwnEvent(NamedTuple):
+    """An event of the waiting job. That of a rejection has its `reasons`, without figures and names.
+
+    If it `is_progress`, one of many equal Pods has got a node. That is no turn while the others only wait.
+    """
+
+    position: int
+    at: int
+    reasons: Hashable = None
+    is_progress: bool = False
+
+
+class JobTurns(NamedTuple):
+    """What can be a turn for a job, as far as the log shows it without a State."""
+
+    events: Sequence[OwnEvent]
+    changes: WaitTurns
+
+    def events_in(self, after: int, last: int) -> Iterator[OwnEvent]:
+        first, end = (bisect(self.events, each, key=_POSITION) for each in (after, last))
+        return (self.events[index] for index in range(first, end))
+
+    def first_turn(self, own: Iterable[OwnEvent], after: int, last: int) -> Moment | None:
+        """Return the first of some `own` events, or a change of the cluster that comes before it."""
+        turn = next((Moment(each.position, each.at) for each in own), None)
+        change = next(self.changes.changes_between(after, turn.position if turn else last + 1), None)
+        return turn if change is None else Moment(change.position, change.at)
+
+    def has_certain_turn(self, after: int, last: int) -> bool:
+        """Whether there is a turn between two positions, whatever the cause is."""
+        own = (each for each in self.events_in(after, last) if each.reasons is None and not each.is_progress)
+        return self.first_turn(own, after, last) is not None
+
+
+class Cutter:
+    """Has the latest examination of a wait, as `found`, and finds the next turn."""
+
+    def __init__(self, turns: JobTurns) -> None:
+        self.found: Examination | None = None
+        self._turns = turns
+        self._position = 0
+        self._reasons: set[Hashable] = set()
+        """The reasons of rejections that the cause explains."""
+
+    @property
+    def exposure(self) -> Exposure:
+        return Exposure() if self.found is None else self.found.exposure
+
+    def note(self, found: Examination | None, turn: int, position: int) -> None:
+        """Take an examination that covers the events from `turn` to `position`.
+
+        A cause that may pass by itself explains later rejections only if it is found a second time.
+        """
+        is_confirmed = self._position > 0 and is_same_cause(self.found, found)
+        if not is_confirmed:
+            self._reasons.clear()
+        if is_confirmed or (found is not None and found.needs_change):
+            self._reasons.update(each.reasons for each in self._turns.events_in(turn - 1, position))
+            self._reasons.discard(None)
+        self.found, self._position = found, position
+
+    def next_logged_turn(self, last: int) -> Moment | None:
+        """Return the first turn up to the position `last` that can be found without a State."""
+        own = filter(self._is_turn, self._turns.events_in(self._position, last))
+        return self._turns.first_turn(own, self._position, last)
+
+    def turn_of_stays(self, sweep: Sweep, after: int, until: int) -> Moment | None:
+        """Return the first turn that other jobs have caused between two positions. Raises DamagedEvent."""
+        changes = sweep.changes_of_stays(after, until)
+        near = (at for at, nodes in changes if self.exposure.includes_any(sweep.state_at(until), nodes))
+        return next(near, None)
+
+    def _is_turn(self, event: OwnEvent) -> bool:
+        if event.is_progress:
+            return self.found is None or self.found.outlook is not Outlook.WAITING
+        return event.reasons not in self._reasons
+
+
+def is_same_cause(one: Examination | None, other: Examination | None) -> bool:
+    return one is other if one is None or other is None else one.has_cause_of(other)
