@@ -12,9 +12,11 @@ from ganger.domain.events import KindListed
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.history.excerpt import Excerpt
+from ganger.testing.manifests import composite, group_with_pods
 from support.objects.build import group, node, pod
 from support.paths import DATA
 from support.running.advising import Advising, bound, refused
+from support.running.live_cluster import Live
 
 
 def explained(cluster, **options):
@@ -217,3 +219,15 @@ def test_fit_is_what_the_scheduler_says(sqlite_store, message, expected):
     record = Advising(sqlite_store, node("n1"), group("g", 3), refused(pod("a", group="g"), message))
     (item,) = find_rejections(record.cluster, RejectionFilter()).items
     assert (item.fitted, item.members, item.minimum) == expected
+
+
+def test_a_change_of_the_pods_of_a_tree_gives_its_next_rejection_another_cause(sqlite_store):
+    live = Live(sqlite_store)
+    live.apply(node("n1", cpu="4"), pod("rival", cpu="4", nodeName="n1", restartPolicy="Never"))
+    children = *group_with_pods("a", 1, [1], parent="root"), *group_with_pods("b", 1, [9], parent="root")
+    live.apply(composite("root", 2), *children).wait(60)
+    live.delete("Pod/default/b-0").apply(pod("b-1", cpu="1", group="b")).wait(600)
+
+    first, *_, last = explained(live.cluster)
+
+    assert (first.cause.outlook, last.cause.outlook) == ("stuck", "waiting")

@@ -16,11 +16,12 @@ from ganger.audit.periods.at_rejections import RejectedWait
 from ganger.audit.periods.turns import WaitTurns, pod_likeness
 from ganger.audit.rejection_causes.examination import deletes_gang, ends_wait
 from ganger.domain import events as ev
-from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.stored_manifests import SpecCache, read_pod
 from ganger.history.change_ranges import ChangeRanges
 from ganger.history.followed_pods import decode_in_order
+from ganger.history.lives import descendant_group_events
 from ganger.history.logged_rejections import LoggedRejection, RejectionReader
 from ganger.interpreting.findings.finding import Stage
 from ganger.interpreting.workloads.jobs.owners import OwnerMetadata
@@ -52,6 +53,7 @@ class PendingTimes:
     """Reads the pending times of jobs, up to the position `last`. Each job is read once."""
 
     def __init__(self, cluster: Cluster, last: int) -> None:
+        self._cluster = cluster
         self._log = cluster.log
         self._last = last
         self._reader = RejectionReader(cluster)
@@ -117,6 +119,8 @@ class PendingTimes:
                 time.pending.add(gang)
                 likeness_by_gang[gang] = version.likeness
                 times[time] = None
+        if owner.kind == COMPOSITE_POD_GROUP.name:
+            events = sorted({*events, *descendant_group_events(self._cluster, owner.subject, self._last)})
         changes = WaitTurns(owner.namespace, events, self._changes)
         for time in times:
             wait = RejectedWait.of_job(time.rejections, time.placements, changes)
