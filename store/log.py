@@ -407,6 +407,13 @@ class EventLog:
             self._check_not_rewound(connection, seen, head)
             return head
 
+    def hash_at(self, position: int) -> bytes | None:
+        """Return the stored hash at a position, also of a damaged event; None if the log lacks it."""
+        if position == 0:
+            return GENESIS
+        with self._read_transaction() as connection:
+            return self._reader.hash_at(connection, position)
+
     def position_at(self, at: int) -> int:
         """Return the last position at or before a time (µs); if none, the one before the first event.
 
