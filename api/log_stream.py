@@ -14,10 +14,11 @@ from starlette.concurrency import run_in_threadpool
 from ganger.api.replies import encode_log_item
 from ganger.domain.errors import Expired
 from ganger.domain.events.envelope import decode_line
+from ganger.history.cursors import require_unpruned
 from ganger.store.chain import StoredEvent
 from ganger.store.engine import Store
 from ganger.store.errors import StoreLocked, StoreUnavailable, StoreWentBack
-from ganger.store.log import EventLog, before_log_start_error
+from ganger.store.log import EventLog
 
 MEDIA_TYPE: Final = "text/event-stream"
 
@@ -184,7 +185,9 @@ def read_filtered_events(
         )
     else:
         about = _events_of_types(events, first, last, count, types)
-    return list(islice((each for each, _ in groupby(about) if not types or each.type in types), count))
+    found = list(islice((each for each, _ in groupby(about) if not types or each.type in types), count))
+    require_unpruned(events, after)  # a prune can overtake the read
+    return found
 
 
 def iterate_filtered_events(
@@ -240,10 +243,8 @@ def _events_of_types(
 
 def resolve_start_position(events: EventLog, after: int) -> int:
     """Return `after`, with 0 replaced by the log's start. Raises Expired if it precedes the log."""
-    begins = events.position_before_start()
-    if 0 < after < begins:
-        raise before_log_start_error(after, begins)
-    return after or begins
+    require_unpruned(events, after)
+    return after or events.position_before_start()
 
 
 def _sse_frame(event: StoredEvent) -> bytes:

@@ -15,6 +15,7 @@ from ganger.domain.errors import BadRequest, Expired
 from ganger.domain.events import PAYLOADS
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
+from ganger.history.cursors import position_of_cursor
 from ganger.history.times.moments import MOMENT_FORMS, Moment, parse_time_us, resolve_moment
 from ganger.history.times.present import present_time
 from ganger.worker.cluster import Cluster
@@ -72,6 +73,16 @@ def check_not_future(cluster: Cluster, position: int, field: str) -> None:
     head = cluster.log.head().position
     if position > head:
         raise Expired(f"{field} {position} is in the future: the log ends at {head}")
+
+
+def start_of_page(cluster: Cluster, after: int, cursor: str | None) -> int:
+    """Return the position after which a page begins. Raises BadRequest or Expired."""
+    if not cursor:
+        check_not_future(cluster, after, "after")
+        return after
+    if after:
+        raise bad_value_error("after", after, "cannot be used together with cursor")
+    return position_of_cursor(cluster.log, cursor)
 
 
 @contextmanager

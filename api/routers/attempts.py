@@ -22,7 +22,8 @@ from ganger.api.url_parameters import Position, check_not_future
 from ganger.domain.errors import NotFound
 from ganger.domain.events import INCOMPLETE, WOULD_NOT_BIND, WOULD_START
 from ganger.domain.events.envelope import decode_line
-from ganger.history.selection import select_decisions
+from ganger.history.cursors import require_unpruned
+from ganger.history.selection import EventSelection, parse_period, select_decisions
 from ganger.interpreting.describing.event_summaries import OUTCOME_LABELS
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT, EventLog
@@ -77,6 +78,8 @@ def attempts(request: Request, served: ExistingCluster, query: Annotated[Attempt
     found = _matching_attempts(request, served.cluster, query)
     page = list(islice(found, query.limit))
     more = len(page) == query.limit and next(found, None) is not None
+    period = parse_period(served.cluster, EventSelection(since=query.since, until=query.until))
+    require_unpruned(served.cluster.log, query.after, period_after=period.after)
     return raw_json_reply(encode_log_page(page, next=page[-1].position if more else None))
 
 

@@ -20,7 +20,7 @@ from ganger.api.schemas import openapi_responses
 from ganger.api.selection_query import SelectionQuery
 from ganger.api.served_cluster import ExistingCluster, ServedCluster
 from ganger.api.tenants.answers import make_redactor, make_visibility_predicate
-from ganger.api.url_parameters import check_not_future
+from ganger.api.url_parameters import start_of_page
 from ganger.audit.rejection_causes.examination import ExaminationCache
 from ganger.audit.rejection_causes.waits import WaitExaminer
 from ganger.audit.rejection_items import Rejection, RejectionCounts, RejectionPage
@@ -33,9 +33,12 @@ from ganger.audit.rejections import (
     RejectionFilter,
     find_rejections,
     needs_examiner,
+    require_no_pruned_rejections,
 )
 from ganger.domain.kube.kinds import POD, find_kind
 from ganger.domain.kube.phrase import Ref
+from ganger.history.cursors import make_cursor, position_of_cursor
+from ganger.history.selection import parse_period
 from ganger.store.skipped_damage import skipping_damage
 from ganger.worker.cluster import Cluster
 
@@ -92,6 +95,9 @@ class RejectionQuery(FilterQuery):
         description="seconds to look up causes and jobs",
     )
     after: int = Field(0, ge=0, description="only rejections after this position")
+    cursor: str | None = Field(
+        None, description="go on from the `cursor` of an earlier page, instead of `after`"
+    )
     before: int | None = Field(None, ge=1, description="only rejections before this position")
     limit: int | None = Field(
         None,
@@ -113,19 +119,30 @@ def rejections(
 ) -> Response:
     """The rejections by schedulers, by queues such as Kueue, and by the API server when Pods are created."""
     cluster = served.cluster
-    check_not_future(cluster, query.after, "after")
+    begins = cluster.log.position_before_start()
+    after = start_of_page(cluster, query.after, query.cursor)
+    wanted = query.to_filter(request, cluster)
+    last = min(parse_period(cluster, wanted).last, cluster.log.head().position)
+    if query.before is not None:
+        last = min(last, query.before - 1)
     default_limit = _PAGE_SIZE if query.by is None else None
     paging = Paging(
-        after=query.after,
-        before=query.before,
+        after=after,
+        before=last + 1,  # so that the cursor covers just what was read
         limit=query.limit or default_limit,
         newest_first=query.order == "newest",
     )
-    wanted = query.to_filter(request, cluster)
     examiner = None
     if needs_examiner(wanted, query.by, explain=query.explain):
         examiner = make_examiner(request, served, query.deadline)
     answer = find_rejections(cluster, wanted, by=query.by, paging=paging, examiner=examiner)
+    if isinstance(answer, RejectionPage):
+        read_until = max(after, last) if answer.next is None or paging.newest_first else answer.next
+        answer = replace(answer, cursor=make_cursor(cluster.log, read_until, begins=begins))
+    if query.cursor:
+        position_of_cursor(cluster.log, query.cursor)  # a prune can overtake the read
+    else:
+        require_no_pruned_rejections(cluster, wanted, paging)
     if CLUSTER_KEY in request.scope:
         answer = _with_links_below(f"/clusters/{request.scope[CLUSTER_KEY]}", answer)
     return json_reply(answer)

@@ -119,6 +119,8 @@ class RejectionPage(msgspec.Struct, frozen=True, kw_only=True):
     """The `after` of the next page, or its `before` if the newest are first. None on the last page."""
     notes: tuple[str, ...]
     """Sentences about what the list leaves out, such as a pruned period."""
+    cursor: str | UnsetType = UNSET
+    """The place up to which the page has read, from which a later request goes on. Only the route has it."""
 
 
 class RejectionCount(msgspec.Struct, frozen=True, kw_only=True):

@@ -24,6 +24,7 @@ from ganger.audit.rejection_items import (
 from ganger.audit.rejections_of_period import RejectionsOfPeriod
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import first_few, nearest_name
+from ganger.history.cursors import require_unpruned
 from ganger.history.gaps import gap_notes
 from ganger.history.logged_rejections import LoggedRejection
 from ganger.history.selection import (
@@ -144,6 +145,16 @@ def list_rejections(
         next=items[-1].position if has_more else None,
         notes=tuple(rejection_notes(cluster, wanted, examiner, is_empty=not items)),
     )
+
+
+def require_no_pruned_rejections(cluster: Cluster, wanted: RejectionFilter, paging: Paging) -> None:
+    """Raise Expired if rejections after `paging.after` may have been pruned. Call it after the read."""
+
+    def is_listed(position: int) -> bool:
+        return any(select_rejections(cluster, wanted, Paging(after=position - 1, before=position + 1)))
+
+    period = parse_period(cluster, wanted)
+    require_unpruned(cluster.log, paging.after, period_after=period.after, is_listed=is_listed)
 
 
 def _with_causes(

@@ -22,12 +22,13 @@ The two positions differ for an item that a prune has kept: its cursor has the h
 """
 
 
-def make_cursor(log: EventLog, position: int) -> str:
+def make_cursor(log: EventLog, position: int, *, begins: int | None = None) -> str:
     """Return the cursor of a reader that has all items up to `position`. Raises Expired.
 
-    A prune can overtake a read. So check after the read that its beginning is still in the log.
+    A prune can overtake a read. So give as `begins` the position before the log's start as it was before the
+    read, and check after the read that the reader's own cursor is still valid.
     """
-    hashed = max(position, log.position_before_start())
+    hashed = max(position, log.position_before_start() if begins is None else begins)
     digest = log.hash_at(hashed)
     if digest is None:
         raise Expired(f"position {hashed} is no longer in the log")
@@ -74,6 +75,10 @@ def require_unpruned(
     `period_after` is the position before the period that was asked for. `is_listed` tells if the list has an
     item at a position before the log's start. Such a position can be the `next` of a page, so it passes.
     """
-    begins = log.position_before_start()
-    if after and max(after, period_after) < begins and not is_listed(after):
-        raise before_log_start_error(after, begins)
+    if may_have_lost(log, after, period_after) and not is_listed(after):
+        raise before_log_start_error(after, log.position_before_start())
+
+
+def may_have_lost(log: EventLog, after: int, period_after: int) -> bool:
+    """Return True if a prune has passed both positions, which are those of `require_unpruned`."""
+    return after > 0 and max(after, period_after) < log.position_before_start()

@@ -14,10 +14,11 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.phrase import Ref, always_visible
 from ganger.domain.kube.times import rfc3339
+from ganger.history.cursors import may_have_lost, require_unpruned
 from ganger.history.excerpt import Excerpt, ExcerptBound
 from ganger.history.gaps import damage_notes
 from ganger.history.history import EntryPage, HistoryEntry
-from ganger.history.selection import parse_time_field
+from ganger.history.selection import describe_log_start, parse_time_field
 from ganger.history.times.decisions import end_of_decision
 from ganger.history.times.present import clock_time
 from ganger.store.chain import StoredEvent
@@ -67,7 +68,8 @@ def read_event_page(cluster: Cluster, ref: Ref, question: HistoryQuestion) -> Ev
     needed = None if needs_all else (question.limit or 0) + 1
     events = excerpt.events(after=question.after, before=question.before, limit=needed)
     items, following = take_page(events, question)
-    return EventPage(items, following, damage_notes())
+    pruned = _check_pruned(excerpt, question, lambda at: any(excerpt.events(after=at - 1, before=at + 1)))
+    return EventPage(items, following, (*pruned, *damage_notes()))
 
 
 @skipping_damage()
@@ -85,7 +87,13 @@ def read_entry_page(
     """
     excerpt = _select_excerpt(cluster, ref, question)
     items, following = take_page(excerpt.history_entries(is_shown, sees), question)
-    return EntryPage(items=tuple(items), next=following, notes=(*_notes_on_period(excerpt), *damage_notes()))
+    pruned = _check_pruned(
+        excerpt,
+        question,
+        lambda at: any(each.position == at for each in excerpt.history_entries(is_shown, sees)),
+    )
+    notes = (*_notes_on_period(excerpt), *pruned, *damage_notes())
+    return EntryPage(items=tuple(items), next=following, notes=notes)
 
 
 @skipping_damage()
@@ -105,7 +113,10 @@ def read_story_page(
         newest_first=question.newest_first,
         sees=sees,
     )
-    notes = (*_notes_on_period(excerpt), *(story.notes or ()))
+    pruned = _check_pruned(
+        excerpt, question, lambda at: bool(build_story_page(excerpt, after=at - 1, before=at + 1).items)
+    )
+    notes = (*_notes_on_period(excerpt), *pruned, *(story.notes or ()))
     return replace(story, notes=notes or UNSET)
 
 
@@ -139,6 +150,20 @@ def _select_excerpt(cluster: Cluster, ref: Ref, question: HistoryQuestion) -> Ex
     if until is not None and until.position is not None:
         until = ExcerptBound(until.at, end_of_decision(cluster.log, until.position))
     return Excerpt(cluster, ref, since, until, question.uid).require_existing()
+
+
+def _check_pruned(
+    excerpt: Excerpt, question: HistoryQuestion, is_listed: Callable[[int], bool]
+) -> tuple[str, ...]:
+    """Raise Expired if items after `question.after` may have been pruned, unless it can be a page's `next`.
+
+    Then return a note, since the reader may also have that position from before the prune.
+    """
+    log, period_after = excerpt.cluster.log, excerpt.position_before_start
+    if not may_have_lost(log, question.after, period_after):
+        return ()
+    require_unpruned(log, question.after, is_listed=is_listed)
+    return (f"Earlier events were pruned, except for a few: {describe_log_start(excerpt.cluster)}.",)
 
 
 def _parse_bound(cluster: Cluster, field: str, text: str | None) -> ExcerptBound | None:
