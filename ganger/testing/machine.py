@@ -5,9 +5,8 @@ batches must be complete, its hash chain must be correct, and no entity may wait
 the log must pass `assert_deterministic`, which makes each decision again, and the promises of the policy
 `gpu` must be met by each of its decisions.
 
-A run that has failed skips its remaining steps, and raises its first error at its end. So what a run draws
-never depends on its outcome. Otherwise a fault that shows only now and then would make Hypothesis report that
-the runs draw differently, and drop the error.
+A run ends with the step that fails. If `run_endings.py` makes it go on, it skips ganger's further steps, and
+raises its first error later.
 """
 
 import sys
@@ -53,6 +52,7 @@ from ganger.testing.memory_cluster import decide_ignoring_queue_state, entities_
 from ganger.testing.policy import assert_policy_holds
 from ganger.testing.readable_actions import with_short_repr
 from ganger.testing.rules import RuleCheck
+from ganger.testing.run_endings import error_that_ends_run
 from ganger.testing.situations import SITUATIONS, Decide, Overtake, Restart, Work, situation_steps
 from ganger.testing.strategies import CLASSES, MACHINE_ACTIONS, contests
 from ganger.testing.temporary_store import temporary_store
@@ -71,7 +71,7 @@ _Method = TypeVar("_Method", bound=Callable[..., None])
 
 
 def _defer_first_error(method: _Method) -> _Method:
-    """Decorate a step so that a Hypothesis run's first error is raised at teardown, skipping later steps."""
+    """Decorate a step so that a Hypothesis run's first error is kept, and later steps are skipped."""
 
     @wraps(method)
     def deferring_wrapper(self: "ClusterMachine", *arguments: Any, **options: Any) -> None:
@@ -113,6 +113,8 @@ class ClusterMachine(RuleBasedStateMachine):
         self._first_error: Exception | None = None
         self._failed_at: int | None = None
         """The position of the first error. The rules of a subclass go on writing after it."""
+        self._ends_as_earlier_run = False
+        """Whether it raises the error of an earlier run with the same steps, which has that run's log."""
         self._rules = RuleCheck()
         self._temporary = ExitStack()
         self.clock = VirtualClock(VIRTUAL_START_US)
@@ -406,11 +408,15 @@ class ClusterMachine(RuleBasedStateMachine):
             )
 
     def check_invariants(self, *arguments: Any, **options: Any) -> None:
-        """Check the invariants, and from now on defer errors to `teardown`. Only Hypothesis calls this."""
+        """Check the invariants, and end the run if it has failed. Only Hypothesis calls this."""
         if not self._keeps_errors:
             self._keeps_errors = True
             vars(self)["teardown"] = partial(self._teardown_with_deferred_error, self.teardown)
         _defer_first_error(RuleBasedStateMachine.check_invariants)(self, *arguments, **options)
+        if (error := error_that_ends_run(self._first_error)) is not None:
+            self._ends_as_earlier_run = error is not self._first_error
+            self._first_error = None
+            raise error
 
     def _teardown_with_deferred_error(self, teardown: Callable[[], None]) -> None:
         """Re-raise the run's deferred first error, if any, and call `teardown` while it propagates."""
@@ -425,7 +431,8 @@ class ClusterMachine(RuleBasedStateMachine):
     def teardown(self) -> None:
         """Run the final checks, unless a step has failed: a second error would hide the first."""
         if (error := sys.exception()) is not self._handled:
-            if isinstance(error, Exception) and not isinstance(error, DifferenceFound | HypothesisException):
+            has_log = self._ends_as_earlier_run or isinstance(error, DifferenceFound)
+            if isinstance(error, Exception) and not has_log and not isinstance(error, HypothesisException):
                 end = self.cluster.log.head().position if self._failed_at is None else self._failed_at
                 told = (
                     *steps(self._log, end),
