@@ -48,6 +48,9 @@ PAGE: Final = 1000
 HISTORY_PAGE: Final = 2_000
 """The page size for events that are not next to each other in the log."""
 
+_FIRST_HISTORY_PAGE: Final = 128
+"""Many readers stop after a few events. So without a limit, the pages grow from this size."""
+
 MAX_POSITION: Final = 2**63 - 1
 """A position that no log reaches, the largest that a database supports."""
 
@@ -602,9 +605,10 @@ class EventLog:
     ) -> Iterator[CheckedEvent]:
         """Yield the events that match a subject or type filter (empty: all), reading page by page."""
         low, high = min(after, MAX_POSITION), MAX_POSITION if until is None else min(until, MAX_POSITION)
-        left = limit
+        left, growing = limit, _FIRST_HISTORY_PAGE
         while left is None or left > 0:
-            size = HISTORY_PAGE if left is None else min(HISTORY_PAGE, left)
+            size = min(HISTORY_PAGE, growing if left is None else left)
+            growing = 4 * size
             with self.store.read_transaction() as connection:
                 page, last = self._reader.matching_events(
                     connection, what, after=low, until=high, size=size, newest_first=newest_first

@@ -7,7 +7,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple, Self
 
 from ganger.domain.errors import NotFound
-from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, Kind, find_kind, not_found_error
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, Kind, find_kind, not_found_error
 from ganger.domain.kube.phrase import Ref, always_visible
 from ganger.domain.kube.wording import first_few
 from ganger.history.history import HistoryEntry, recording_gap_entries, stored_events_of, to_history_entries
@@ -64,15 +64,6 @@ class Excerpt:
     def object_lifetimes(self) -> list[ObjectLife]:
         """Return the events up to the excerpt's end, split by uid. Events of child groups are included."""
         events = self._own_events(0, self.last_position)
-        if self.ref.kind == COMPOSITE_POD_GROUP.name:
-            events = iter(
-                sorted(
-                    {
-                        *events,
-                        *descendant_group_events(self.cluster, self.ref.subject, self.last_position),
-                    }
-                )
-            )
         is_simulated_job = self.kind is None and not self.cluster.is_observed
         lives = split_history_by_uid(events, log_subject_of_job(self.ref), is_simulated_job=is_simulated_job)
         if self.declared_waits:
@@ -89,6 +80,18 @@ class Excerpt:
         from ganger.history.declared_waits import declared_waits_of  # it loads the readers of all jobs
 
         return declared_waits_of(self.cluster, self.ref)
+
+    @property
+    def is_indexed_under_its_name(self) -> bool:
+        """Return True if the log's index has exactly this history under the name of the object."""
+        if self.uid is not None or self.kind in (None, POD, COMPOSITE_POD_GROUP):
+            return False
+        if self.kind is not POD_GROUP:
+            return True
+        self.cluster.refresh_if_empty()
+        if self.cluster.is_observed:  # a job may have declared the gang
+            return False
+        return not self.cluster.log.subjects_with_prefix(f"{COMPOSITE_POD_GROUP.name}/{self.ref.namespace}/")
 
     def declaring_job_at(self, position: int) -> Ref | None:
         """Return the newest job that declared the gang at a position; None if no job did."""
@@ -115,27 +118,33 @@ class Excerpt:
             self.cluster.log, NotFound(f'{ref.kind} "{ref.name}" not found', name=ref.name, kind=ref.kind)
         )
 
-    def events(
-        self, *, after: int = 0, before: int | None = None, limit: int | None = None
-    ) -> Iterator[StoredEvent]:
-        """Yield the events between two log positions, oldest first. `limit` is only a hint."""
-        after = max(after, self.position_before_start)
+    def range_between(self, after: int, before: int | None) -> tuple[int, int]:
+        """Return the part of the excerpt between two positions: the position before it, and its last."""
         last = self.last_position if before is None else max(min(self.last_position, before - 1), 0)
+        return max(after, self.position_before_start), last
+
+    def events(self, *, after: int = 0) -> Iterator[StoredEvent]:
+        """Yield the events after a log position, oldest first."""
+        after, last = self.range_between(after, None)
         if self.uid is None:
-            return self._events_of_any_uid(after, last, limit)
+            return self._events_of_any_uid(after, last)
         positions = {event.position for life in self.object_lifetimes for event in life.events}
         return (each for each in self._events_of_any_uid(after, last) if each.position in positions)
 
-    def _events_of_any_uid(self, after: int, last: int, limit: int | None = None) -> Iterator[StoredEvent]:
+    def _events_of_any_uid(self, after: int, last: int) -> Iterator[StoredEvent]:
         of_jobs = {
             each for wait in self.declared_waits for each in wait.events if after < each.position <= last
         }
-        return iter(heapq.merge(self._own_events(after, last, limit), sorted(of_jobs)))
+        return iter(heapq.merge(self._own_events(after, last), sorted(of_jobs)))
 
-    def _own_events(self, after: int, last: int, limit: int | None = None) -> Iterator[StoredEvent]:
+    def _own_events(self, after: int, last: int) -> Iterator[StoredEvent]:
         log, kind = self.cluster.log, self.kind
+        if kind is COMPOSITE_POD_GROUP:
+            own = stored_events_of(log, kind, self.ref.key, after=after, until=last)
+            below = descendant_group_events(self.cluster, self.ref.subject, last)
+            return iter(sorted({*own, *(each for each in below if each.position > after)}))
         if kind is not None:
-            return stored_events_of(log, kind, self.ref.key, after=after, until=last, limit=limit)
+            return stored_events_of(log, kind, self.ref.key, after=after, until=last)
         found = {
             event.position: event for _, event in log.events_with_their_subject(self.subjects, until=last)
         }
@@ -143,10 +152,18 @@ class Excerpt:
 
     def recording_gaps(self) -> list[HistoryEntry]:
         """Return an entry for each period in which the recorder was not watching, placed at its start."""
-        if self.cluster.state.observed is None or not self.subjects:
+        return self._gaps_in_life_of(self.subjects[0]) if self.subjects else []
+
+    def gap_entries(self, subject: str) -> list[HistoryEntry]:
+        """Return the gaps that are listed among the events. `subject` is the first of `subjects`."""
+        gaps = self._gaps_in_life_of(subject)
+        return [each for each in gaps if self._is_within_named_positions(each.position)]
+
+    def _gaps_in_life_of(self, subject: str) -> list[HistoryEntry]:
+        if self.cluster.state.observed is None:
             return []
         since, until = (None if edge is None else edge.at for edge in (self.since, self.until))
-        return list(recording_gap_entries(self.cluster, self.subjects[0], since, until))
+        return list(recording_gap_entries(self.cluster, subject, since, until))
 
     def history_entries(
         self,
@@ -156,7 +173,7 @@ class Excerpt:
         """Yield a readable entry for each event that `is_shown` and each recording gap, oldest first."""
         events = filter(is_shown, self.events())
         own = to_history_entries(events, self.ref.subject, self.cluster.event, self.cluster, sees)
-        gaps = (each for each in self.recording_gaps() if self._is_within_named_positions(each.position))
+        gaps = self.gap_entries(self.subjects[0]) if self.subjects else []
         return heapq.merge(own, gaps, key=lambda entry: entry.position)
 
     def _is_within_named_positions(self, position: int) -> bool:

@@ -125,6 +125,8 @@ def to_history_entries(
     Repeats of the same verdict by another scheduler are dropped, and so are changes of status counters. The
     callback `event_at` reads the event at a log position. `cluster` is used to look up preemptors, the
     reasons of a gang's members, and the object's version before `events`.
+
+    A page begins anywhere, so an `Outline` must know each earlier event that a description depends on.
     """
     findings_at = cache(lambda position: require_attempt_payload(event_at(position)))
     versions = ObjectVersions(subject, None if cluster is None else partial(earlier_events_in, cluster.log))

@@ -10,6 +10,7 @@ from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, find_k
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import rfc3339
 from ganger.history.excerpt import Excerpt
+from ganger.history.history import stored_events_of
 from ganger.history.lives import descendant_group_events, find_root_composites
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.times.moments import parse_time_us
@@ -124,9 +125,15 @@ def sorted_object_events(cluster: Cluster, ref: Ref, after: int, last: int) -> l
 
 
 def object_events(cluster: Cluster, ref: Ref, *, after: int = 0) -> Iterator[StoredEvent]:
-    """Yield the history of an object or a job, in no order. A group also has the attempts of its tree."""
+    """Yield the history of an object or a job, in no order. A group also has the attempts of its tree.
+
+    The groups below a CompositePodGroup are only read if another scheduler may have judged them.
+    """
     excerpt = Excerpt(cluster, ref).require_existing()
-    yield from excerpt.events(after=after)
+    if excerpt.kind is COMPOSITE_POD_GROUP:
+        yield from stored_events_of(cluster.log, COMPOSITE_POD_GROUP, ref.key, after=after)
+    else:
+        yield from excerpt.events(after=after)
     if excerpt.kind in (POD_GROUP, COMPOSITE_POD_GROUP):
         for root in find_root_composites(cluster, ref.subject):
             yield from cluster.log.history(root, after=after)

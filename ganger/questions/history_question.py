@@ -3,11 +3,9 @@
 The command, the route, the web page, Python and MCP all ask here.
 """
 
-from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from dataclasses import dataclass
-from itertools import islice
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from msgspec import UNSET
 from msgspec.structs import replace
@@ -17,7 +15,8 @@ from ganger.domain.kube.times import rfc3339
 from ganger.history.cursors import may_have_lost, require_unpruned
 from ganger.history.excerpt import Excerpt, ExcerptBound
 from ganger.history.gaps import damage_notes
-from ganger.history.history import EntryPage, HistoryEntry
+from ganger.history.history import EntryPage
+from ganger.history.pages import PageRequest, page_of_entries, page_of_events
 from ganger.history.selection import describe_log_start, parse_time_field
 from ganger.history.times.decisions import end_of_decision
 from ganger.history.times.present import clock_time
@@ -31,25 +30,18 @@ if TYPE_CHECKING:
 LARGEST_PAGE: Final = 10_000
 """The most items that a server sends in one page."""
 
-_Item = TypeVar("_Item", StoredEvent, HistoryEntry)
-
 
 @dataclass(frozen=True, kw_only=True)
-class HistoryQuestion:
-    """The filters of a history. None, and no `types`, select all.
+class HistoryQuestion(PageRequest):
+    """The filters of a history, and its page. None selects all.
 
-    `since` and `until` are inclusive, and each is a position, an RFC 3339 time or an age. `after` and
-    `before` are exclusive positions, which turn the pages. `uid` selects one of the objects that had a name.
+    `since` and `until` are inclusive, and each is a position, an RFC 3339 time or an age. `uid` selects one
+    of the objects that had a name.
     """
 
     since: str | None = None
     until: str | None = None
     uid: str | None = None
-    types: tuple[str, ...] = ()
-    after: int = 0
-    before: int | None = None
-    limit: int | None = None
-    newest_first: bool = False
 
 
 class EventPage(NamedTuple):
@@ -64,11 +56,8 @@ class EventPage(NamedTuple):
 def read_event_page(cluster: Cluster, ref: Ref, question: HistoryQuestion) -> EventPage:
     """Return the stored events of an object or a job. Raises BadRequest, Expired or NotFound."""
     excerpt = _select_excerpt(cluster, ref, question)
-    needs_all = question.limit is None or question.newest_first or bool(question.types)
-    needed = None if needs_all else (question.limit or 0) + 1
-    events = excerpt.events(after=question.after, before=question.before, limit=needed)
-    items, following = take_page(events, question)
-    pruned = _check_pruned(excerpt, question, lambda at: any(excerpt.events(after=at - 1, before=at + 1)))
+    items, following = page_of_events(excerpt, question)
+    pruned = _check_pruned(excerpt, question, lambda at: any(page_of_events(excerpt, _only(at)).items))
     return EventPage(items, following, (*pruned, *damage_notes()))
 
 
@@ -81,16 +70,11 @@ def read_entry_page(
     is_shown: Callable[[StoredEvent], bool] = lambda _: True,
     sees: Callable[[str], bool] = always_visible,
 ) -> EntryPage:
-    """Return a sentence for each event and each gap of the record. Raises like `read_event_page`.
-
-    An event is described by what it changes, so a later page also reads the events of the earlier pages.
-    """
+    """Return a sentence for each event and each gap of the record. Raises like `read_event_page`."""
     excerpt = _select_excerpt(cluster, ref, question)
-    items, following = take_page(excerpt.history_entries(is_shown, sees), question)
+    items, following = page_of_entries(excerpt, question, is_shown, sees)
     pruned = _check_pruned(
-        excerpt,
-        question,
-        lambda at: any(each.position == at for each in excerpt.history_entries(is_shown, sees)),
+        excerpt, question, lambda at: any(page_of_entries(excerpt, _only(at), is_shown, sees).items)
     )
     notes = (*_notes_on_period(excerpt), *pruned, *damage_notes())
     return EntryPage(items=tuple(items), next=following, notes=notes)
@@ -103,7 +87,7 @@ def read_story_page(
     """Return the waits and runs of a job, with their causes. Raises like `read_event_page`."""
     from ganger.audit.story.story import build_story_page  # it loads all that explains a rejection
 
-    excerpt = _select_excerpt(cluster, ref, question)
+    excerpt = _select_excerpt(cluster, ref, question).require_existing()
     story = build_story_page(
         excerpt,
         after=question.after,
@@ -120,28 +104,6 @@ def read_story_page(
     return replace(story, notes=notes or UNSET)
 
 
-def take_page(oldest_first: Iterable[_Item], question: HistoryQuestion) -> tuple[list[_Item], int | None]:
-    """Return the items of the page that was asked for, and the position at which the next page begins."""
-    wanted = (each for each in oldest_first if _is_wanted(each, question))
-    limit = question.limit
-    with_one_more = None if limit is None else limit + 1
-    if question.newest_first:
-        items = list(reversed(deque(wanted, with_one_more)))
-    else:
-        items = list(islice(wanted, with_one_more))
-    if limit is None or len(items) <= limit:
-        return items, None
-    return items[:limit], items[limit - 1].position
-
-
-def _is_wanted(item: StoredEvent | HistoryEntry, question: HistoryQuestion) -> bool:
-    if question.types and item.type not in question.types:
-        return False
-    if question.before is not None and item.position >= question.before:
-        return False
-    return item.position > question.after
-
-
 def _select_excerpt(cluster: Cluster, ref: Ref, question: HistoryQuestion) -> Excerpt:
     since = _parse_bound(cluster, "since", question.since)
     until = _parse_bound(cluster, "until", question.until)
@@ -149,7 +111,7 @@ def _select_excerpt(cluster: Cluster, ref: Ref, question: HistoryQuestion) -> Ex
         until = None  # otherwise a wait would be counted until then
     if until is not None and until.position is not None:
         until = ExcerptBound(until.at, end_of_decision(cluster.log, until.position))
-    return Excerpt(cluster, ref, since, until, question.uid).require_existing()
+    return Excerpt(cluster, ref, since, until, question.uid)
 
 
 def _check_pruned(
@@ -164,6 +126,10 @@ def _check_pruned(
         return ()
     require_unpruned(log, question.after, is_listed=is_listed)
     return (f"Earlier events were pruned, except for a few: {describe_log_start(excerpt.cluster)}.",)
+
+
+def _only(position: int) -> PageRequest:
+    return PageRequest(after=position - 1, before=position + 1)
 
 
 def _parse_bound(cluster: Cluster, field: str, text: str | None) -> ExcerptBound | None:

@@ -30,7 +30,7 @@ def test_a_gang_has_the_refusals_of_its_job_and_no_others(tmp_path, recording, j
         excerpt = Excerpt(cluster, GANG)
         events = list(excerpt.events())
         assert events == [each for life in excerpt.object_lifetimes for each in life.events]
-        following = [next(excerpt.events(after=each.position, limit=1)) for each in events[:-1]]
+        following = [next(excerpt.events(after=each.position)) for each in events[:-1]]
         assert following == events[1:]
 
 

@@ -121,7 +121,8 @@ def test_story_of_composite_includes_its_child_groups_and_pods(world):
         "3 Pods were bound to n",
     ]
     events = Excerpt(world.cluster, Ref.parse("CompositePodGroup/default/top")).history_entries()
-    assert [each.summary for each in events][-1] == "attempt 1: Scheduled, 3 placed"
+    attempts = [each.summary for each in events if each.type == "GroupAttempted"]
+    assert attempts[-1] == "attempt 1: Scheduled, 3 placed"
 
 
 def test_story_of_composite_has_a_wait_for_each_group_that_blocks(world):
