@@ -15,6 +15,7 @@ from ganger.api.served_cluster import ClusterOpener, ServedCluster, serve_cluste
 from ganger.api.shared_results import SharedResults
 from ganger.api.shared_searches import SharedSearches
 from ganger.api.tenants.read_names import ReadNames
+from ganger.audit.all_periods.shared_list import SharedPeriodList
 from ganger.audit.rejection_causes.examination import ExaminationCache
 from ganger.changes.past_harm import PastHarm
 from ganger.domain.errors import NotFound
@@ -190,7 +191,8 @@ class Clusters(ClusterOpener):
     def _build_served_cluster(self, cluster: Cluster, requests: RequestBatcher) -> ServedCluster:
         """Build a ServedCluster with empty caches."""
         help_cache = HelpCache(cluster)
-        tool_caches = (help_cache, RemedySimulator(help_cache), ExaminationCache(), PastHarm())
+        periods = SharedPeriodList(cluster)
+        tool_caches = (help_cache, RemedySimulator(help_cache), ExaminationCache(), PastHarm(), periods)
         return serve_cluster(cluster, requests, tool_caches)
 
     def _raise_if_closed(self, _position: int) -> None:

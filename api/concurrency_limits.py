@@ -104,6 +104,8 @@ class ServerConcurrencyLimits:
     def __init__(self) -> None:
         self.questions = ConcurrencyLimit(made=3, waiting=12)
         self.lists = ConcurrencyLimit(made=2, waiting=256)
+        self.periods = ConcurrencyLimit(made=2, waiting=256)
+        """Their readers wait for one shared computation, so they must not take the slots of other lists."""
         self.exports = ConcurrencyLimit(made=2, waiting=0)
 
 

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     __version__: str
 
     from ganger.asgi import create_app as create_app
+    from ganger.audit.all_periods.items import PeriodPage as PeriodPage
     from ganger.audit.rejection_items import RejectionCounts as RejectionCounts
     from ganger.audit.rejection_items import RejectionPage as RejectionPage
     from ganger.audit.story.items import StoryPage as StoryPage
@@ -50,6 +51,7 @@ _MODULES = {
     "GroupQuorum": "ganger.interpreting.describing.effects",
     "LogPage": "ganger.history.log_pages",
     "OpenedCluster": "ganger.library.opened_cluster",
+    "PeriodPage": "ganger.audit.all_periods.items",
     "QueuedEntity": "ganger.interpreting.describing.queue_listing",
     "RejectionCounts": "ganger.audit.rejection_items",
     "RejectionPage": "ganger.audit.rejection_items",

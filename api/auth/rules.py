@@ -36,7 +36,9 @@ READER_PATHS: Final = (
     _UI_RIGHT.path,
     *(
         f"{_API_ROOT}/{name}"
-        for name in "queue quota report timeline attempts rejections changes diff log config why".split()
+        for name in (
+            "queue quota report timeline attempts rejections periods changes diff log config why".split()
+        )
     ),
 )
 """The non-resource URLs for readers of single namespaces. Their answers name only what the user sees."""
@@ -69,7 +71,7 @@ def access_rules_by_route() -> Mapping[str, AccessRule]:
         },
         **{
             f"GET {_API_ROOT}/{name}": partial(_path_and_namespace_rights, name)
-            for name in ("why", "report", "rejections")
+            for name in ("why", "report", "rejections", "periods")
         },
         **{
             f"GET {_API_ROOT}/{_IN_NAMESPACE}/{each}": partial(_job_or_object_rights, [each])

@@ -1,5 +1,6 @@
 """The list of rejections, and their counts."""
 
+from collections.abc import Callable
 from functools import partial
 from typing import Annotated, Final, Literal
 
@@ -148,8 +149,8 @@ def rejections(
     return json_reply(answer)
 
 
-def make_examiner(request: Request, served: ServedCluster, deadline: float | None) -> WaitExaminer:
-    """Return an examiner that tells the request's user only what `why` would tell that user."""
+def make_why_predicate(request: Request) -> Callable[[str], bool]:
+    """Return a function that says whether the request's user may ask `why` about a subject."""
     access = user_access_of(request)
 
     def may_ask_why(subject: str) -> bool:
@@ -158,12 +159,17 @@ def make_examiner(request: Request, served: ServedCluster, deadline: float | Non
         about_gang = ResourceRight("get", kind.plural, gang.namespace, kind.group, "why")
         return access.has_right(PathRight("get", "/ganger/v1/why")) or access.has_right(about_gang)
 
+    return may_ask_why
+
+
+def make_examiner(request: Request, served: ServedCluster, deadline: float | None) -> WaitExaminer:
+    """Return an examiner that tells the request's user only what `why` would tell that user."""
     return WaitExaminer(
         served.cluster,
         deadline,
         cache=served.tool_cache(ExaminationCache),
         sees=make_visibility_predicate(request.scope),
-        may_ask_why=may_ask_why,
+        may_ask_why=make_why_predicate(request),
         unwanted=partial(has_disconnected, request),
     )
 

@@ -45,6 +45,7 @@ rules:
       - /ganger/v1/config
       - /ganger/v1/diff
       - /ganger/v1/log
+      - /ganger/v1/periods
       - /ganger/v1/queue
       - /ganger/v1/quota
       - /ganger/v1/rejections

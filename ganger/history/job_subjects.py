@@ -20,6 +20,7 @@ from ganger.domain.events.envelope import decode_line
 from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, WORKLOAD
 from ganger.domain.kube.phrase import Ref
+from ganger.domain.state.state import State
 from ganger.history.lives import log_subject_of_job
 from ganger.interpreting.workloads.jobs.job_view import view_of
 from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
@@ -51,9 +52,13 @@ class _OwnedObject(NamedTuple):
     group: str | None
 
 
-def subjects_of_job(cluster: Cluster, job: Ref) -> list[str]:
-    """Return `Kind/namespace/name` of each object that the job has ever had, the job itself first."""
-    subjects = dict.fromkeys([log_subject_of_job(job), *_current_subjects(cluster, job)])
+def subjects_of_job(cluster: Cluster, job: Ref, state: State | None = None) -> list[str]:
+    """Return `Kind/namespace/name` of each object that the job has ever had, the job itself first.
+
+    A caller that has a `state` of its own for the log's end needs no lock of the cluster.
+    """
+    current = _current_subjects(cluster, job) if state is None else _subjects_in(cluster, state, job)
+    subjects = dict.fromkeys([log_subject_of_job(job), *current])
     others = set(_objects_named_after(cluster, job, subjects))
     while owned := {each for each in others if not each.owners.isdisjoint(subjects)}:
         others -= owned
@@ -95,9 +100,13 @@ def pods_named_after(cluster: Cluster, job: Ref) -> list[str]:
 def _current_subjects(cluster: Cluster, job: Ref) -> list[str]:
     with cluster.lock:
         cluster.refresh()
-        view = view_of(cluster.state, cluster.manifests_at, job, OwnerLookup.for_cluster(cluster))
-        parts = [log_subject_of_job(part.ref) for part in view.parts]
-        return [*(group.subject for group in view.groups), *(pod.subject for pod in view.pods), *parts]
+        return _subjects_in(cluster, cluster.state, job)
+
+
+def _subjects_in(cluster: Cluster, state: State, job: Ref) -> list[str]:
+    view = view_of(state, cluster.manifests_at, job, OwnerLookup.for_cluster(cluster))
+    parts = [log_subject_of_job(part.ref) for part in view.parts]
+    return [*(group.subject for group in view.groups), *(pod.subject for pod in view.pods), *parts]
 
 
 def _objects_named_after(cluster: Cluster, job: Ref, current: Iterable[str]) -> Iterator[_OwnedObject]:

@@ -31,6 +31,7 @@ from ganger.questions.targets import NameQuery, PeriodQuery, parse_named_targets
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
+    from ganger.audit.all_periods.items import PeriodPage
     from ganger.audit.rejection_items import RejectionCounts, RejectionPage
     from ganger.audit.story.items import StoryPage
     from ganger.changes.items import Changes
@@ -178,6 +179,28 @@ class ClusterQuestions(ABC):
             return questions.rejections(
                 target, wanted, by=by, paging=WHOLE_LIST, explain=explain, deadline=deadline
             )
+
+    def periods(
+        self,
+        *,
+        namespace: str | None = None,
+        since: When | None = None,
+        until: When | None = None,
+        label_selector: str | None = None,
+    ) -> PeriodPage:
+        """List the waits, runs and ends of all jobs, or of those in `namespace`, in the order of the log.
+
+        `since` also lists the periods that were under way then. `label_selector` is as in `kubectl get -l`.
+        """
+        from ganger.audit.all_periods.pages import PeriodFilter
+
+        with silence_cli_output():
+            period = _parse_period(since, until)
+        wanted = PeriodFilter(
+            since=period.since, until=period.until, namespace=namespace, label_selector=label_selector
+        )
+        with self._locked_backend() as questions:
+            return questions.periods(wanted)
 
     def report(
         self,

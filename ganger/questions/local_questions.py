@@ -14,6 +14,8 @@ from ganger.store.skipped_damage import skipping_damage
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
+    from ganger.audit.all_periods.items import PeriodPage
+    from ganger.audit.all_periods.pages import PeriodFilter
     from ganger.audit.rejection_items import RejectionCounts, RejectionPage
     from ganger.audit.rejections import Paging, RejectionFilter
     from ganger.audit.story.items import StoryPage
@@ -248,6 +250,15 @@ class LocalQuestions:
 
             examiner = WaitExaminer(self.cluster, deadline)
         return find_rejections(self.cluster, wanted, by=by, paging=paging, examiner=examiner)
+
+    def periods(self, wanted: "PeriodFilter") -> "PeriodPage":
+        """Return the whole list. It has no cursor, so it goes to the end of the log, as a story does."""
+        from ganger.audit.all_periods.pages import list_periods
+        from ganger.audit.all_periods.shared_list import SharedPeriodList
+
+        since = resolve_local_time(self.cluster, wanted.since, "--since")
+        wanted = replace(wanted, since=since, until=resolve_local_time(self.cluster, wanted.until, "--until"))
+        return list_periods(SharedPeriodList(self.cluster, is_complete=True), wanted).page
 
     @skipping_damage()
     def whatif(self, asked: "WhatIfOptions") -> "WhatIf":

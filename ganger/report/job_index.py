@@ -5,7 +5,7 @@ is reassigned when its group or an owner arrives later. A job that loses its las
 one, and leaves its past to the other job.
 """
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from functools import partial
 from operator import attrgetter
 from typing import Final
@@ -47,6 +47,9 @@ class OpenJobs(msgspec.Struct):
 class JobIndex:
     """Assigns Pods, groups and workload objects to tracked jobs; `job_of` maps each to its job."""
 
+    on_merged: Callable[[TrackedJob, TrackedJob], None] | None = None
+    """Gets each job that has lost its last member to another, and that other job."""
+
     def __init__(self, state: State, open_jobs: OpenJobs, follower: PodFollower) -> None:
         self._state, self._kept = state, open_jobs
         self.job_of = {each: job for job in open_jobs.jobs.values() for each in (*job.pods, *job.parts)}
@@ -65,6 +68,9 @@ class JobIndex:
     @property
     def jobs(self) -> Iterable[TrackedJob]:
         return self._kept.jobs.values()
+
+    def is_open(self, job: TrackedJob) -> bool:
+        return job.id in self._kept.jobs
 
     def mark_job_changed(self, job: TrackedJob, at: int) -> None:
         self._kept.unsettled[job.id] = None
@@ -171,6 +177,8 @@ class JobIndex:
             new.is_old_service |= old.is_old_service
             self._kept.unsettled.pop(old.id)
             self.remove_job(old)
+            if self.on_merged is not None:
+                self.on_merged(old, new)
 
     def adopt_early_members(self, subject: str, uid: str, job: TrackedJob) -> None:
         """Move to `job` the Pods and groups that were seen before their owner, `subject`, arrived."""

@@ -105,6 +105,10 @@ class JobTracker:
             kept.begins = state.at
             self._load_initial_state(cluster)
 
+    @property
+    def index(self) -> JobIndex:
+        return self._filing
+
     def fold_events(self, events: Iterable[ev.Event]) -> None:
         """Apply events to the State and to the tracked jobs. Raises CorruptLog for an invalid event."""
         fold(self.state, self._yield_then_handle_events(events))

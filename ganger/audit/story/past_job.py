@@ -23,6 +23,7 @@ from ganger.audit.story.waits import PeriodWaits, StoryWait
 from ganger.domain.errors import PluginError
 from ganger.domain.kube.kinds import WORKLOAD
 from ganger.domain.kube.phrase import always_visible
+from ganger.domain.state.state import State
 from ganger.history.excerpt import Excerpt
 from ganger.history.followed_job import FollowedJob
 from ganger.history.group_origins import GroupOrigins
@@ -58,9 +59,15 @@ _MAX_BLAMED_WAITS: Final = 3
 
 
 class PastJob:
-    """Looks up what blocked a job at past log positions. Its runs name only what the reader `sees`."""
+    """Looks up what blocked a job at past log positions. Its runs name only what the reader `sees`.
 
-    def __init__(self, excerpt: Excerpt, sees: Callable[[str], bool] = always_visible) -> None:
+    A caller that has the State at the excerpt's end can give it as `last_state`.
+    """
+
+    def __init__(
+        self, excerpt: Excerpt, sees: Callable[[str], bool] = always_visible, last_state: State | None = None
+    ) -> None:
+        self._last_state = last_state
         self._sees = sees
         self.excerpt, cluster = excerpt, excerpt.cluster
         self._only_moment = (
@@ -96,11 +103,14 @@ class PastJob:
     def periods_of(self, life: ObjectLife) -> JobPeriods:
         if life not in self._periods:
             job = self._periods[life] = periods_of_job(self.excerpt, life, self.job_life(life))
-            for period in (each for each in job.periods if each.blockers.rivals.overtakers):
-                until = period.since + job.length(period)
-                earlier = (stop for stop in self.stops_of(life).stops if stop.at <= until)
-                period.blockers.rivals.exclude_from_overtakers(preemptors_in(earlier))
+            self.exclude_preemptors_from_overtakers(life, job)
         return self._periods[life]
+
+    def exclude_preemptors_from_overtakers(self, life: ObjectLife, job: JobPeriods) -> None:
+        for period in (each for each in job.periods if each.blockers.rivals.overtakers):
+            until = period.since + job.length(period)
+            earlier = (stop for stop in self.stops_of(life).stops if stop.at <= until)
+            period.blockers.rivals.exclude_from_overtakers(preemptors_in(earlier))
 
     def stops_of(self, life: ObjectLife) -> JobStops:
         if life not in self._stops:
@@ -116,9 +126,12 @@ class PastJob:
             position = life.deletion.position - 1
         if not self.can_run or position < self.first_state:
             return JobStops()
-        with cluster.lock:
-            if cluster.state.position == position:
-                return stops_of_job(cluster, cluster.state, excerpt.ref)
+        if self._last_state is None:
+            with cluster.lock:
+                if cluster.state.position == position:
+                    return stops_of_job(cluster, cluster.state, excerpt.ref)
+        elif self._last_state.position == position:
+            return stops_of_job(cluster, self._last_state, excerpt.ref)
         return stops_of_job(cluster, cluster.last_readable_state(position), excerpt.ref)
 
     def stops_of_step(self, step: StoryStep, life: ObjectLife) -> list[NumberedStop]:

@@ -1,0 +1,5 @@
+"""The periods of all jobs, as one list in the order of the log. It is a view of `periods/`.
+
+Start with `pages.py`. `roster.py` knows which jobs there are, `entries.py` turns their lives into the entries
+of the list, and `shared_list.py` keeps those for all readers.
+"""

@@ -1,0 +1,139 @@
+"""Turns the lives of jobs into the entries of the list: one for each period, and one for the end."""
+
+from bisect import bisect_left
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from functools import cached_property
+from operator import attrgetter
+from typing import Final, NamedTuple
+
+from ganger.audit.all_periods.identities import Identities, Identity
+from ganger.audit.all_periods.roster import JobName, JobRoster
+from ganger.audit.periods.items import PeriodActivity
+from ganger.audit.periods.periods import JobOutline, JobPeriods, Period, periods_of_jobs
+from ganger.audit.story.past_job import PastJob
+from ganger.domain.kube.phrase import Ref
+from ganger.domain.state.state import State
+from ganger.history.change_ranges import ChangeRanges
+from ganger.history.excerpt import Excerpt, ExcerptBound
+from ganger.history.job_subjects import subjects_of_job
+from ganger.history.lives import ObjectLife
+from ganger.history.times.moments import Moment
+from ganger.interpreting.workloads.lives.ending import Ending, LifeState
+from ganger.interpreting.workloads.lives.runs import JobLife
+from ganger.why.case.case import Case
+from ganger.worker.cluster import Cluster
+
+_STATE_IN: Final = {
+    PeriodActivity.WAITING: LifeState.WAITING,
+    PeriodActivity.RUNNING: LifeState.RUNNING,
+    PeriodActivity.SUSPENDED: LifeState.SUSPENDED,
+    PeriodActivity.IDLE: LifeState.SUSPENDED,
+}
+
+
+class Entry(NamedTuple):
+    """The beginning of a `period`, or without one the end of a job. The list is sorted by `place`."""
+
+    place: Moment
+    job: Ref
+    identity: Identity
+    state: LifeState
+    period: Period | None
+
+
+@dataclass(frozen=True)
+class _ExcerptUpToState(Excerpt):
+    """An excerpt that looks for a job's objects in `state`, so that it needs no lock of the cluster."""
+
+    state: State | None = None
+
+    @cached_property
+    def subjects(self) -> list[str]:
+        if self.kind is not None:
+            return [self.ref.subject]
+        return subjects_of_job(self.cluster, self.ref, self.state)
+
+
+class _Job(JobOutline):
+    """One of the jobs with a name. It gives way to other threads before each examination."""
+
+    def __init__(
+        self,
+        name: JobName,
+        past: PastJob,
+        history: ObjectLife,
+        changes: ChangeRanges,
+        give_way: Callable[[], None],
+    ) -> None:
+        self.name = name
+        self.past = past
+        self.history = history
+        self.life: JobLife = past.job_life(history)
+        self._give_way = give_way
+        super().__init__(past.excerpt, history, self.life, changes)
+
+    def case_in(self, state: State, now: int) -> Case | None:
+        self._give_way()
+        return super().case_in(state, now)
+
+
+def entries_of(
+    cluster: Cluster, roster: JobRoster, names: Sequence[JobName], now: int, give_way: Callable[[], None]
+) -> dict[JobName, list[Entry]]:
+    """Return the entries of all jobs with some names, by the events that the roster has read until `now`."""
+    state = roster.state
+    end, changes = ExcerptBound(now, state.position), ChangeRanges(cluster, state.position)
+    jobs = []
+    for name in names:
+        past = PastJob(_ExcerptUpToState(cluster, name.ref, until=end, state=state), last_state=state)
+        jobs += [
+            _Job(name, past, history, changes, give_way)
+            for history in past.excerpt.object_lifetimes
+            if history.deletion is None or history.events[-1].position > roster.start
+        ]
+        give_way()
+    entries: dict[JobName, list[Entry]] = {name: [] for name in names}
+    for job, periods in zip(jobs, periods_of_jobs(jobs) if jobs else (), strict=True):
+        job.past.exclude_preemptors_from_overtakers(job.history, periods)
+        entries[job.name] += _entries_of_job(job, periods, roster.start)
+    return entries
+
+
+def _entries_of_job(job: _Job, periods: JobPeriods, start: int) -> Iterator[Entry]:
+    """Yield the entries of one job. None comes before the position at which it became a job.
+
+    Its life can begin earlier, as that of a tree does with a group that was created before the root.
+    """
+    first, last = job.history.events[0].position, job.history.events[-1].position
+    merger = next((each for each in job.name.mergers if first <= each.moment.position <= last + 1), None)
+    if not periods.periods or (merger is not None and merger.was_prompt):
+        return
+    arrival = next((each for each in job.name.arrivals if first <= each <= last or each == start), 0)
+    position = 0 if arrival <= start else arrival
+    identities = Identities(job.name.ref, job.history)
+
+    def entry(place: Moment, state: LifeState, period: Period | None) -> Entry:
+        return Entry(place, job.name.ref, identities.at(place.position), state, period)
+
+    for period in periods.periods:
+        if merger is None or period.position < merger.moment.position:
+            position = max(position, period.position)
+            yield entry(Moment(position, period.since), _STATE_IN[period.activity], _without_findings(period))
+    if merger is not None:
+        yield entry(merger.moment, LifeState.UNKNOWN, None)
+    elif (ending := job.life.ending) is not None:
+        position = max(position, _position_of(ending, job.history))
+        yield entry(Moment(position, max(ending.at, periods.periods[-1].since)), ending.state, None)
+
+
+def _position_of(ending: Ending, history: ObjectLife) -> int:
+    """Return the last of the job's events that were logged together when it had just ended."""
+    events, time_of = history.events, attrgetter("at")
+    logged = events[min(bisect_left(events, ending.at, key=time_of), len(events) - 1)].at
+    return events[bisect_left(events, logged + 1, key=time_of) - 1].position
+
+
+def _without_findings(period: Period) -> Period:
+    found = period.examination
+    return period if found is None else replace(period, examination=found._replace(findings=()))

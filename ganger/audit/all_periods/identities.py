@@ -1,0 +1,76 @@
+"""The uid and the labels by which a program knows a job as its own."""
+
+from bisect import bisect
+from collections.abc import Iterator
+from operator import attrgetter
+from typing import NamedTuple
+
+import msgspec
+
+from ganger.domain import events as ev
+from ganger.domain.kube.phrase import Ref
+from ganger.history.followed_pods import decode_in_order
+from ganger.history.lives import ObjectLife, log_subject_of_job
+
+
+class Identity(NamedTuple):
+    """What a job's manifest says from a position on."""
+
+    position: int
+    uid: str | None
+    labels: dict[str, str]
+
+
+class _Owner(msgspec.Struct):
+    kind: str = ""
+    name: str = ""
+    uid: str | None = None
+
+
+class _Metadata(msgspec.Struct, rename="camel"):
+    uid: str | None = None
+    labels: dict[str, str] | None = None
+    owner_references: list[_Owner] | None = None
+
+
+class _Manifest(msgspec.Struct):
+    metadata: _Metadata = msgspec.field(default_factory=_Metadata)
+
+
+class Identities:
+    """The versions of a job's own object. If the log lacks that, the first of its Pods stands for it."""
+
+    def __init__(self, job: Ref, history: ObjectLife) -> None:
+        self._versions = list(_versions_of(job, history)) or [_of_first_pod(job, history)]
+
+    def at(self, position: int) -> Identity:
+        """Return the version at a position, or else the first."""
+        return self._versions[max(bisect(self._versions, position, key=attrgetter("position")) - 1, 0)]
+
+
+def _versions_of(job: Ref, history: ObjectLife) -> Iterator[Identity]:
+    types = (f"{job.kind}Added", f"{job.kind}Updated", ev.ObjectObserved.__name__)
+    for event in decode_in_order(each for each in history.events if each.type in types):
+        change = event.payload
+        assert isinstance(change, ev.Added | ev.Updated | ev.PodAdded | ev.PodUpdated | ev.ObjectObserved)
+        if isinstance(change, ev.ObjectObserved):
+            is_own = ev.subject_of_read_object(change) == log_subject_of_job(job)
+        else:
+            is_own = change.key == job.key
+        if is_own and isinstance(change.object, msgspec.Raw):
+            yield Identity(event.position, history.uid, _metadata_of(change.object).labels or {})
+
+
+def _of_first_pod(job: Ref, history: ObjectLife) -> Identity:
+    added = [each for each in history.events if each.type == ev.PodAdded.__name__]
+    for event in decode_in_order(added[:1]):
+        assert isinstance(event.payload, ev.PodAdded)
+        metadata = _metadata_of(event.payload.object)
+        owners = metadata.owner_references or ()
+        uid = next((each.uid for each in owners if (each.kind, each.name) == (job.kind, job.name)), None)
+        return Identity(event.position, uid, metadata.labels or {})
+    return Identity(0, history.uid, {})
+
+
+def _metadata_of(manifest: msgspec.Raw) -> _Metadata:
+    return msgspec.json.decode(manifest, type=_Manifest).metadata

@@ -1,0 +1,193 @@
+"""Pages of the periods of all jobs. The route, its stream and `ganger.open` all ask here.
+
+A reader's *place* is a position and a time, since time alone can begin a period after the log's last event.
+"""
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from itertools import groupby
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from ganger.audit.all_periods.entries import Entry
+from ganger.audit.all_periods.items import PeriodItem, PeriodPage
+from ganger.audit.all_periods.shared_list import SharedPeriodList
+from ganger.audit.periods.wording import render_period
+from ganger.domain.kube.phrase import Audience, always_visible
+from ganger.domain.kube.times import LATEST, rfc3339_micro
+from ganger.history.cursors import make_cursor, position_of_cursor
+from ganger.history.gaps import gap_notes
+from ganger.history.selection import (
+    EventSelection,
+    SelectedPeriod,
+    describe_log_start,
+    invalid_value_error,
+    parse_period,
+)
+from ganger.history.times.moments import Moment
+from ganger.history.times.present import stopped_recorder_notes
+from ganger.interpreting.admission.label_selectors import LabelSelector, matches_labels, parse_label_selector
+from ganger.store.log import EventLog
+from ganger.worker.cluster import Cluster
+
+BEGINNING: Final = Moment(0, LATEST)
+
+_POSITIONS_AT_ONCE: Final = 20_000
+"""The jobs of so many positions are examined together, since they share one pass through the log."""
+
+PARTIAL_NOTE: Final = "These are only the jobs of the namespaces in which you may list Pods."
+FORBIDDEN_NOTE: Final = (
+    "Some waits have no cause and no blockers, because you may not ask `why` about their jobs."
+)
+
+
+@dataclass(frozen=True, kw_only=True)
+class PeriodFilter:
+    """The items to select. None selects all. `since` and `until` are those of an `EventSelection`.
+
+    The functions are for a reader of some namespaces. `sees` and `may_ask_why` take a subject.
+    """
+
+    since: str | None = None
+    until: str | None = None
+    namespace: str | None = None
+    label_selector: str | None = None
+    can_see_namespace: Callable[[str], bool] | None = None
+    sees: Callable[[str], bool] = always_visible
+    may_ask_why: Callable[[str], bool] = always_visible
+
+    def wants_namespace(self, namespace: str) -> bool:
+        if self.namespace and namespace != self.namespace:
+            return False
+        return self.can_see_namespace is None or self.can_see_namespace(namespace)
+
+
+class PageAndPlace(NamedTuple):
+    """A page without a cursor, and the place up to which it has read. `places` are those of its items."""
+
+    page: PeriodPage
+    place: Moment
+    places: tuple[Moment, ...]
+
+
+def list_periods(
+    shared: SharedPeriodList,
+    wanted: PeriodFilter,
+    after: Moment = BEGINNING,
+    limit: int | None = None,
+    *,
+    may_be_behind: bool = False,
+    give_way: Callable[[], None] = lambda: None,
+) -> PageAndPlace:
+    """Return the final items after a place. The page exceeds `limit` only to complete a position.
+
+    If it `may_be_behind`, it can lack the items of a few further seconds. `give_way` is called between the
+    steps of the computation. Raises BadRequest, and Expired if the whole period was pruned.
+    """
+    cluster = shared.cluster
+    selector = _parse_selector(wanted.label_selector or "")
+    entries: list[Entry] = []
+    has_more = False
+    with shared.reading(may_be_behind=may_be_behind, give_way=give_way) as final:
+        period = parse_period(cluster, EventSelection(since=wanted.since, until=wanted.until))
+        last = min(final, _end_of(period, wanted.until))
+        every = _entries_between(shared, wanted, period, after, last)
+        selected = (each for each in every if matches_labels(selector, each.identity.labels))
+        for _, of_position in groupby(selected, key=lambda each: each.place.position):
+            if has_more := limit is not None and len(entries) >= limit:
+                break
+            entries += of_position
+    place = Moment(entries[-1].place.position, LATEST) if has_more else max(after, last)
+    page = PeriodPage(
+        items=tuple(_render(each, wanted) for each in entries),
+        next=place.position if has_more else None,
+        notes=tuple(_notes(cluster, wanted, period, after, entries)),
+    )
+    return PageAndPlace(page, place, tuple(each.place for each in entries))
+
+
+def cursor_of_place(log: EventLog, place: Moment, *, begins: int | None = None) -> str:
+    """Return the cursor of a reader that has all items up to a place. The rest is as for `make_cursor`."""
+    cursor = make_cursor(log, place.position, begins=begins)
+    return cursor if place.now == LATEST else f"{cursor}.{max(place.now, 0)}"
+
+
+def place_of_cursor(log: EventLog, cursor: str, field: str = "cursor") -> Moment:
+    """Return the place after which a cursor goes on. Raises as `position_of_cursor`."""
+    in_log, _, time = cursor.rpartition(".")
+    if not (time.isascii() and time.isdecimal() and len(time) <= len(str(LATEST)) and in_log):
+        return Moment(position_of_cursor(log, cursor, field), LATEST)
+    return Moment(position_of_cursor(log, in_log, field), int(time))
+
+
+def _parse_selector(text: str) -> LabelSelector:
+    try:
+        return parse_label_selector(text)
+    except ValueError as error:
+        raise invalid_value_error("labelSelector", text, str(error)) from error
+
+
+def _end_of(period: SelectedPeriod, until: str | None) -> Moment:
+    return Moment(period.last, period.until_us if until and not until.isdecimal() else LATEST)
+
+
+def _entries_between(
+    shared: SharedPeriodList, wanted: PeriodFilter, period: SelectedPeriod, after: Moment, last: Moment
+) -> Iterator[Entry]:
+    """Yield the entries in order. Those before the period, or before the log's start, come in one step."""
+    start = Moment(max(period.after, shared.cluster.log.position_before_start()), LATEST)
+    if after < start and after < last:
+        earlier = shared.entries(after, min(start, last), wanted.wants_namespace, under_way_at=start.position)
+        yield from sorted((each for each in earlier if _lasts_until(each, period.since_us)), key=_order)
+    after = max(after, start)
+    while after < last:
+        end = min(Moment(after.position + _POSITIONS_AT_ONCE, LATEST), last)
+        yield from sorted(shared.entries(after, end, wanted.wants_namespace), key=_order)
+        after = end
+
+
+def _lasts_until(entry: Entry, time: int) -> bool:
+    return entry.period is not None and (entry.period.until is None or entry.period.until > time)
+
+
+def _order(entry: Entry) -> tuple[Moment, str]:
+    """The entries of one job keep their order."""
+    return entry.place, entry.job.subject
+
+
+def _render(entry: Entry, wanted: PeriodFilter) -> PeriodItem:
+    period = None
+    if entry.period is not None:
+        period = render_period(entry.period, Audience(entry.job.namespace, wanted.sees))
+        if _is_cause_forbidden(entry, wanted):
+            period = replace(period, cause=None, blockers=())
+    return PeriodItem(
+        position=entry.place.position,
+        time=rfc3339_micro(entry.place.now),
+        job=entry.job.subject,
+        uid=entry.identity.uid,
+        labels=dict(entry.identity.labels),
+        state=entry.state,
+        period=period,
+    )
+
+
+def _is_cause_forbidden(entry: Entry, wanted: PeriodFilter) -> bool:
+    is_examined = entry.period is not None and entry.period.examination is not None
+    return is_examined and not wanted.may_ask_why(entry.job.subject)
+
+
+def _notes(
+    cluster: Cluster, wanted: PeriodFilter, period: SelectedPeriod, after: Moment, entries: list[Entry]
+) -> Iterator[str]:
+    if any(_is_cause_forbidden(each, wanted) for each in entries):
+        yield FORBIDDEN_NOTE
+    if wanted.can_see_namespace is not None and not wanted.namespace:
+        yield PARTIAL_NOTE
+    if after != BEGINNING:  # the first page has the notes on the whole period
+        return
+    if period.after < cluster.log.position_before_start():
+        yield f"Earlier periods were pruned, or not exported: {describe_log_start(cluster)}."
+    yield from gap_notes(cluster.log, period.since_us, period.until_us, with_first_list=False)
+    yield from stopped_recorder_notes(cluster, period.until_us)

@@ -1,0 +1,140 @@
+"""Keeps the entries of one log for all readers, so that a job is examined again only if it has changed.
+
+One reader computes at a time, and the others find its results. The list has a State of its own, and takes no
+lock of the cluster.
+"""
+
+import threading
+from collections import deque
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import Final, NamedTuple
+
+from ganger.audit.all_periods.entries import Entry, entries_of
+from ganger.audit.all_periods.roster import JobName, JobRoster
+from ganger.audit.periods.finality import final_moment
+from ganger.domain.kube.times import LATEST, SECOND
+from ganger.history.times.moments import Moment
+from ganger.history.times.present import present_time
+from ganger.worker.clocks import steady_us
+from ganger.worker.cluster import Cluster
+
+MAX_NAMES: Final = 20_000
+"""Beyond so many job names, those are forgotten whose jobs were over before the places of recent readers."""
+
+_RECENT_READERS: Final = 1_000
+
+_MAX_SKIPPED: Final = 20_000
+"""If no reader needs so many events, loading a later State is cheaper than reading them."""
+
+_REST_FACTOR: Final = 4
+_MIN_REST_US: Final = SECOND // 2
+_MAX_REST_US: Final = 5 * SECOND
+"""For followers, the list rests for a multiple of the time that its last step took, within these limits."""
+
+
+class _Frontier(NamedTuple):
+    """The list has the events up to the position `head` and the time `now`. It is final up to `final`."""
+
+    head: int
+    now: int
+    final: Moment
+
+
+class _Examined(NamedTuple):
+    frontier: _Frontier
+    entries: list[Entry]
+
+
+class SharedPeriodList:
+    """The periods of all jobs of a cluster. If its log `is_complete`, no event follows, and all is final."""
+
+    def __init__(self, cluster: Cluster, *, is_complete: bool = False) -> None:
+        self.cluster = cluster
+        self._is_complete = is_complete
+        self._lock = threading.Lock()
+        self._frontier = _Frontier(0, 0, Moment(0, 0))
+        self._rests_until = 0
+        self._roster: JobRoster | None = None
+        self._examined: dict[JobName, _Examined] = {}
+        self._asked: deque[int] = deque(maxlen=_RECENT_READERS)
+        self._give_way: Callable[[], None] = lambda: None
+
+    @contextmanager
+    def reading(self, *, may_be_behind: bool, give_way: Callable[[], None]) -> Iterator[Moment]:
+        """Wait for the other readers, and yield the place up to which `entries` can be asked for.
+
+        `give_way` is called between the steps of a computation.
+        """
+        with self._lock:
+            self._give_way = give_way
+            is_resting = may_be_behind and self.cluster.clock.now() < self._rests_until
+            if not is_resting:
+                self._frontier = self._read_frontier()
+            began = steady_us()
+            yield self._frontier.final
+            if not is_resting:
+                rest = min(max(_REST_FACTOR * (steady_us() - began), _MIN_REST_US), _MAX_REST_US)
+                self._rests_until = self.cluster.clock.now() + rest
+
+    def entries(
+        self,
+        after: Moment,
+        last: Moment,
+        is_wanted: Callable[[str], bool],
+        *,
+        under_way_at: int | None = None,
+    ) -> list[Entry]:
+        """Return the entries of the wanted namespaces with places in (`after`, `last`], in no order.
+
+        With `under_way_at`, only jobs count that had not ended by that position.
+        """
+        position = after.position if under_way_at is None else under_way_at
+        roster = self._roster_from(min(position, self._frontier.head))
+        found = roster.active_after(position) if under_way_at is None else roster.present_after(position)
+        arrived = max(last.position, position, roster.start)
+        names = [each for each in found if each.arrivals[0] <= arrived and is_wanted(each.ref.namespace)]
+        outdated = [each for each in names if self._is_outdated(roster, each, after, last)]
+        outdated.sort(key=lambda each: (each.arrivals[0], each.ref))
+        examined = entries_of(self.cluster, roster, outdated, self._frontier.now, self._give_way)
+        self._examined.update((name, _Examined(self._frontier, each)) for name, each in examined.items())
+        return [each for name in names for each in self._examined[name].entries if after < each.place <= last]
+
+    def _read_frontier(self) -> _Frontier:
+        cluster = self.cluster
+        clock, present = cluster.clock.now(), present_time(cluster)  # first, so that no event is missing
+        head = cluster.log.head()
+        final = Moment(head.position, LATEST)
+        if not self._is_complete:
+            final = min(final, max(final_moment(cluster.log, clock), self._frontier.final))
+        return _Frontier(head.position, max(present, head.at), final)
+
+    def _is_outdated(self, roster: JobRoster, name: JobName, after: Moment, last: Moment) -> bool:
+        """Whether a name may have other entries in a part of the list than those that were found."""
+        known = self._examined.get(name)
+        if known is None:
+            return True
+        has_changed = name.touched > known.frontier.head or name in roster.restless
+        if known.frontier == self._frontier or not has_changed:
+            return False
+        return known.frontier.final < last or any(after < each.place <= last for each in known.entries)
+
+    def _roster_from(self, position: int) -> JobRoster:
+        """Return a roster from a position or earlier, which has read up to the frontier."""
+        start = max(position, self.cluster.log.position_before_start())
+        roster, self._roster = self._roster, None  # a read that fails leaves nothing to build on
+        if roster is None or not self._can_serve(roster, start):
+            self._examined.clear()
+            roster = JobRoster(self.cluster, start)
+        roster.read_until(self._frontier.head, self._give_way)
+        self._asked.append(start)
+        if len(roster) > MAX_NAMES:
+            for name in roster.forget_oldest(len(roster) - MAX_NAMES // 2, min(self._asked)):
+                self._examined.pop(name, None)
+        self._roster = roster
+        return roster
+
+    def _can_serve(self, roster: JobRoster, start: int) -> bool:
+        reached = roster.state.position
+        is_overtaken = reached < self.cluster.log.position_before_start()
+        return roster.start <= start <= reached + _MAX_SKIPPED and not is_overtaken

@@ -1,0 +1,94 @@
+"""Pages that are read at any moments, with any limit, and joined by their cursors, equal the jobs' lives."""
+
+from contextlib import closing
+from random import Random
+
+import pytest
+
+from ganger.audit.all_periods import pages
+from ganger.audit.all_periods.pages import (
+    BEGINNING,
+    PeriodFilter,
+    cursor_of_place,
+    list_periods,
+    place_of_cursor,
+)
+from ganger.audit.all_periods.shared_list import SharedPeriodList
+from ganger.audit.story.story import build_story_page
+from ganger.domain import events as ev
+from ganger.domain.kube.phrase import Ref
+from ganger.history.excerpt import Excerpt
+from support.running.whole_node_jobs import Recorded, Scheduled, play
+from support.stores.empty_store import open_new_store
+from support.suite.rounds import rounds
+
+
+class Follower:
+    """Reads a page now and then, while the time of a world passes. Its server is often a new one."""
+
+    def __init__(self, world, random):
+        self.items = []
+        self._cluster, self._random, self._wait = world.cluster, random, world.wait
+        self._shared = SharedPeriodList(world.cluster)
+        self._cursor = None
+        world.wait = self._wait_and_read
+
+    def _wait_and_read(self, seconds):
+        pause = self._random.choice([0, 1, 3, 10, 100])
+        for part in (pause, seconds - pause):
+            self._wait(part)
+            if self._random.random() < 0.6:
+                self.read_page()
+
+    def read_page(self):
+        if self._random.random() < 0.2:
+            self._shared = SharedPeriodList(self._cluster)
+        log = self._cluster.log
+        after = place_of_cursor(log, self._cursor) if self._cursor else BEGINNING
+        page, place, _ = list_periods(self._shared, PeriodFilter(), after, self._random.choice([1, 2, 100]))
+        self.items += page.items
+        self._cursor = cursor_of_place(log, place)
+        return page
+
+
+def jobs_in(cluster):
+    for event in cluster.read_all_events():
+        if isinstance(event.payload, ev.PodGroupAdded):
+            yield f"PodGroup/{event.payload.key}"
+        elif isinstance(event.payload, ev.PodAdded) and event.payload.group is None:
+            yield f"Pod/{event.payload.key}"
+
+
+def final_facts(item):
+    period = item.period
+    cause = period and period.cause and (period.cause.code, period.cause.outlook)
+    return item.position, item.time, item.job, item.uid, item.state, cause
+
+
+@pytest.mark.parametrize("seed", range(rounds(2, ci=4, full=100)))
+@pytest.mark.parametrize(
+    ("kind", "policy"),
+    [(Scheduled, "kube-scheduler"), (Scheduled, "gpu"), (Recorded, None)],
+    ids=["kube-scheduler", "gpu", "record"],
+)
+def test_joined_pages_equal_the_lives(tmp_path, monkeypatch, kind, policy, seed):
+    monkeypatch.setattr(pages, "_POSITIONS_AT_ONCE", 25)
+    with closing(open_new_store(tmp_path / "log.db")) as store:
+        world = kind(store, policy)
+        follower = Follower(world, Random(seed))
+        play(world, Random(seed), steps=12)
+        world.wait(60)
+        while follower.read_page().next is not None:
+            pass
+
+        whole = list_periods(SharedPeriodList(world.cluster), PeriodFilter()).page.items
+
+        assert list(map(final_facts, follower.items)) == list(map(final_facts, whole))
+        assert [each.position for each in whole] == sorted(each.position for each in whole)
+        assert {each.job for each in whole} == set(jobs_in(world.cluster))
+        for job in jobs_in(world.cluster):
+            life = build_story_page(Excerpt(world.cluster, Ref.parse(job))).life
+            own = [each for each in whole if each.job == job]
+            has_ended = life.state not in ("waiting", "running")
+            assert [each.period for each in own] == [*life.periods, *[None] * has_ended]
+            assert own[-1].state == life.state
