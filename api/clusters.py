@@ -80,6 +80,7 @@ class Clusters(ClusterOpener):
         self.openers = ThreadPoolExecutor(OPENERS, "clusters")
         self._writers = ThreadPoolExecutor(WRITERS, "requests")
         self._opening: dict[str, threading.Lock] = {}
+        self._saved = saved
         self._open = {} if saved is None else {default: self._start_serving(saved)}
         self._closed = False
         self.open(default)
@@ -191,7 +192,7 @@ class Clusters(ClusterOpener):
     def _build_served_cluster(self, cluster: Cluster, requests: RequestBatcher) -> ServedCluster:
         """Build a ServedCluster with empty caches."""
         help_cache = HelpCache(cluster)
-        periods = SharedPeriodList(cluster)
+        periods = SharedPeriodList(cluster, is_complete=cluster is self._saved)
         tool_caches = (help_cache, RemedySimulator(help_cache), ExaminationCache(), PastHarm(), periods)
         return serve_cluster(cluster, requests, tool_caches)
 

@@ -34,6 +34,7 @@ from ganger.api.schemas import (
     State,
     Status,
 )
+from ganger.audit.all_periods.items import PeriodPage
 from ganger.audit.rejection_items import RejectionCounts, RejectionPage
 from ganger.audit.story.items import StoryPage
 from ganger.changes.items import Changes
@@ -88,6 +89,7 @@ _ANSWERS: Final = (
     Status,
     StoryPage,
     RejectionPage,
+    PeriodPage,
     RejectionCounts,
     ResolvedName,
     Timeline,

@@ -130,14 +130,9 @@ async def _read_page_in_slot(request: Request, served: ServedCluster, query: Per
 def _read_page(request: Request, served: ServedCluster, query: PeriodQuery) -> PeriodPage:
     cluster, wanted = served.cluster, query.to_filter(request)
     begins, after = cluster.log.position_before_start(), query.start(cluster)
-
-    def is_listed(position: int) -> bool:
-        first = read_periods(served, wanted, Moment(position - 1, LATEST), 1, may_be_behind=True)
-        return any(each.position == position for each in first.places)
-
     if not query.cursor:
         period = parse_period(cluster, EventSelection(since=query.since, until=query.until))
-        require_unpruned(cluster.log, query.after, period_after=period.after, is_listed=is_listed)
+        require_unpruned(cluster.log, query.after, period_after=period.after)
     page, place, _ = read_periods(served, wanted, after, query.limit, may_be_behind=bool(query.cursor))
     if cluster.log.position_before_start() != begins:  # a prune has overtaken the read
         return _read_page(request, served, query)

@@ -27,7 +27,7 @@ from support.running.api_world import GANGER_V1
 
 ANSWERS = {
     "why": ["Brief", "Explanation", "UnstartedJobs"],
-    "history": ["HistoryEntry", "EntryPage", "LogPage", "StoryPage", "PeriodPage"],
+    "history": ["HistoryEntry", "EntryPage", "LogPage", "StoryPage"],
     "rejections": ["RejectionPage", "RejectionCounts"],
     "changes": ["Changes"],
     "report": ["Report"],

@@ -82,23 +82,24 @@ def list_periods(
 ) -> PageAndPlace:
     """Return the final items after a place. The page exceeds `limit` only to complete a position.
 
+    All items from before the start of a pruned log are on one page, so that `next` is always in the log.
     If it `may_be_behind`, it can lack the items of a few further seconds. `give_way` is called between the
     steps of the computation. Raises BadRequest, and Expired if the whole period was pruned.
     """
     cluster = shared.cluster
     selector = _parse_selector(wanted.label_selector or "")
     entries: list[Entry] = []
-    has_more = False
+    has_more, begins = False, cluster.log.position_before_start()
     with shared.reading(may_be_behind=may_be_behind, give_way=give_way) as final:
         period = parse_period(cluster, EventSelection(since=wanted.since, until=wanted.until))
         last = min(final, _end_of(period, wanted.until))
         every = _entries_between(shared, wanted, period, after, last)
         selected = (each for each in every if matches_labels(selector, each.identity.labels))
-        for _, of_position in groupby(selected, key=lambda each: each.place.position):
+        for _, of_position in groupby(selected, key=lambda each: max(each.place.position, begins)):
             if has_more := limit is not None and len(entries) >= limit:
                 break
             entries += of_position
-    place = Moment(entries[-1].place.position, LATEST) if has_more else max(after, last)
+    place = Moment(max(entries[-1].place.position, begins), LATEST) if has_more else max(after, last)
     page = PeriodPage(
         items=tuple(_render(each, wanted) for each in entries),
         next=place.position if has_more else None,
