@@ -15,8 +15,9 @@ from ganger.domain.state.state import State
 from ganger.domain.state.totals import totals_of
 from ganger.history.job_progress import PodSetProgress
 from ganger.interpreting.gpus.cards import to_card_count
+from ganger.interpreting.workloads.lives.activity import Activity
 from ganger.interpreting.workloads.lives.ending import LifeState
-from ganger.interpreting.workloads.lives.runs import Activity, JobLife, length_of
+from ganger.interpreting.workloads.lives.runs import JobLife, length_of
 from ganger.interpreting.workloads.read_scope import lacks_other_namespaces
 from ganger.why.answer.explanation import Explanation
 from ganger.why.answer.wait_lines import count_attempts_of_wait

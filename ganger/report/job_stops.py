@@ -10,8 +10,9 @@ from ganger.domain.kube.times import LATEST
 from ganger.interpreting.describing.stop_words import count_by_cause
 from ganger.interpreting.findings.stops import SLOW_END_US, JobStops, Stop, StopDetail
 from ganger.interpreting.job_life import JobState
+from ganger.interpreting.workloads.lives.activity import Activity
 from ganger.interpreting.workloads.lives.pod_life import LOG_DELAY_US
-from ganger.interpreting.workloads.lives.runs import Activity, SteadyPeriod
+from ganger.interpreting.workloads.lives.runs import SteadyPeriod
 from ganger.interpreting.workloads.stops.deletions import was_deleted_early
 from ganger.interpreting.workloads.stops.merging import merge_signs
 from ganger.report.pod_gpus import TrackedPod

@@ -18,6 +18,7 @@ from ganger.interpreting.findings.codes import Trait
 from ganger.interpreting.findings.finding import Effect, Finding, Outlook, Stage, Topic
 from ganger.interpreting.findings.headline import main_detail_of
 from ganger.interpreting.findings.shortage import Horizon
+from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
 from ganger.why.answer.concluding import figured_findings_and_prospect
 from ganger.why.case.case import SCHEDULED_KINDS, Case
@@ -29,6 +30,8 @@ from ganger.worker.object_views import record_of
 
 _MAX_LIST_US: Final = 60 * SECOND
 """A recorder's first read of a cluster goes on as long as another kind is listed within this time."""
+
+_MARKS_OF_LISTS: Final = (ev.ClusterObserved.__name__, ev.KindListed.__name__)
 
 NO_CAUSE: Final = Finding(
     code=f"{Stage.SCHEDULING}.nothingFound",
@@ -163,8 +166,22 @@ class RecordedLists:
         """Return the position at which the lists end that a recorder was reading at a time."""
         if at not in self._ends:
             end = self._log.position_at(at)
-            soon = self._log.position_at(at + _MAX_LIST_US)
-            later = self._log.history(ev.CLUSTER, after=end, until=soon)
+            earlier = self._marks_between(at - _MAX_LIST_US, at)
+            later = self._marks_between(at, earlier[-1].at + _MAX_LIST_US) if earlier else []
             listed = [each for each in later if each.type == ev.KindListed.__name__]
             self._ends[at] = self.end_at(listed[-1].at) if listed else end
         return self._ends[at]
+
+    def start_at(self, at: int) -> int | None:
+        """Return since when a recorder has been reading, if it may still be at it at a time."""
+        start = None
+        while marks := self._marks_between(at - _MAX_LIST_US, at):
+            start = marks[0].at
+            at = start - 1
+        return start
+
+    def _marks_between(self, after: int, until: int) -> list[StoredEvent]:
+        """Return the events between two times which show that a recorder reads."""
+        log = self._log
+        events = log.history(ev.CLUSTER, after=log.position_at(after), until=log.position_at(until))
+        return [each for each in events if each.type in _MARKS_OF_LISTS]

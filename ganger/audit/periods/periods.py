@@ -1,13 +1,14 @@
 """Turns the life of a job into its periods.
 
-`JobLife` says when the job waited, ran and was suspended. Here each of these times gets its position, a wait
-is cut by `waits.py`, and each rejection and victim goes to the period that had begun by its position.
+The `standings` of a `JobLife` say when the job waited, ran and was suspended. Here each of these times gets
+its position, a wait is cut by `waits.py`, and each rejection and victim goes to the period that had begun by
+its position. Nothing here may look further ahead than `finality.py` allows.
 """
 
 from bisect import bisect, bisect_left
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
-from itertools import groupby, pairwise
+from itertools import groupby, pairwise, zip_longest
 from operator import attrgetter
 from typing import Final, NamedTuple
 
@@ -32,25 +33,31 @@ from ganger.history.logged_rejections import LoggedRejection, RejectionReader
 from ganger.history.times.moments import Moment
 from ganger.interpreting.findings.codes import Trait
 from ganger.interpreting.findings.finding import Effect, Finding, Outlook, Stage
+from ganger.interpreting.workloads.lives.activity import Activity
 from ganger.interpreting.workloads.lives.ending import LifeState
-from ganger.interpreting.workloads.lives.runs import Activity, JobLife, SteadyPeriod
+from ganger.interpreting.workloads.lives.runs import JobLife
+from ganger.interpreting.workloads.lives.standings import Standing
 from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
 from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.why.case.case import Case
 from ganger.why.doors.audit import MAX_FOLLOWED_EVENTS, rivals_in_kueue
 
 MAX_EXAMINED_WAITS: Final = 50
-
+"""The waits of one story that are examined, the last ones."""
 
 _NO_TURNS: Final = (ev.Advised.__name__, ev.NodesHeld.__name__, ev.HoldPaused.__name__)
 """The events of a job that change none of its causes."""
+
+_STATES: Final = {PeriodActivity.WAITING: LifeState.WAITING, PeriodActivity.RUNNING: LifeState.RUNNING}
 
 
 @dataclass
 class Period:
     """A time in which a job ran, was suspended, or waited with one cause. `until` is None while it lasts.
 
-    A wait has the `examination` of its beginning, if that found a cause, and perhaps a `doubt` about it.
+    A wait has the examination of its beginning as `opening`, if that found a cause, and perhaps a `doubt`
+    about it. Its `examination` is the same, but while the job still lacks Pods, it counts those that exist.
+    An idle period has an `ending` if the job had ended then, but went on later.
     `rejections` are those of schedulers. `victims` has the subjects of whole jobs as its keys.
     """
 
@@ -63,14 +70,26 @@ class Period:
     blockers: Blockers = field(default_factory=Blockers)
     rejections: list[LoggedRejection] = field(default_factory=list)
     victims: dict[str, None] = field(default_factory=dict)
+    opening: Examination | None = None
+    ending: LifeState | None = None
+
+    @property
+    def state(self) -> LifeState:
+        """Return how the job stood in this period."""
+        return self.ending or _STATES.get(self.activity, LifeState.SUSPENDED)
 
 
 class JobPeriods(NamedTuple):
-    """The periods of a job up to the time `now`. They follow each other without a gap."""
+    """The periods of a job up to the time `now`. They follow each other without a gap, until its `end`.
+
+    Periods that were found in hindsight have those `as_seen` at the time, if these differ.
+    """
 
     state: LifeState
     periods: Sequence[Period]
     now: int
+    end: Moment | None = None
+    as_seen: "JobPeriods | None" = None
 
     def length(self, period: Period) -> int:
         return max((self.now if period.until is None else period.until) - period.since, 0)
@@ -88,9 +107,14 @@ class JobPeriods(NamedTuple):
 
 
 def periods_of_job(excerpt: Excerpt, history: ObjectLife, life: JobLife) -> JobPeriods:
-    """Return the periods of one object of an excerpt, from its creation to the excerpt's end."""
-    job = JobOutline(excerpt, history, life, ChangeRanges(excerpt.cluster, excerpt.last_position))
-    return periods_of_jobs([job])[0]
+    """Return the periods that the story of one object of an excerpt tells, in hindsight."""
+    changes, revised = ChangeRanges(excerpt.cluster, excerpt.last_position), life.in_hindsight()
+    is_revised = _steps_of(revised.standings) != _steps_of(life.standings)
+    lives = [revised, life] if is_revised else [life]
+    told, *seen = periods_of_jobs(
+        [JobOutline(excerpt, history, each, changes, MAX_EXAMINED_WAITS) for each in lives]
+    )
+    return told._replace(as_seen=next(iter(seen), None))
 
 
 def periods_of_jobs(jobs: Sequence["JobOutline"]) -> list[JobPeriods]:
@@ -105,10 +129,17 @@ def periods_of_jobs(jobs: Sequence["JobOutline"]) -> list[JobPeriods]:
 class JobOutline:
     """What the events of a job show without a State: its uncut periods, and the `waits` among them by index.
 
-    Jobs can share their `changes`.
+    Jobs can share their `changes`. With `max_waits`, earlier waits lose their cause as the log grows.
     """
 
-    def __init__(self, excerpt: Excerpt, history: ObjectLife, life: JobLife, changes: ChangeRanges) -> None:
+    def __init__(
+        self,
+        excerpt: Excerpt,
+        history: ObjectLife,
+        life: JobLife,
+        changes: ChangeRanges,
+        max_waits: int | None = None,
+    ) -> None:
         self.excerpt = excerpt
         self._history = history
         self._life = life
@@ -123,11 +154,13 @@ class JobOutline:
         self._periods = list(self._uncut_periods())
         waiting = [at for at, each in enumerate(self._periods) if each.activity is PeriodActivity.WAITING]
         self.waits: dict[int, Wait] = {}
-        for index in waiting[:-MAX_EXAMINED_WAITS]:
+        skipped = 0 if max_waits is None else max(len(waiting) - max_waits, 0)
+        for index in waiting[:skipped]:
             self._periods[index].doubt = Doubt.MANY_WAITS
-        for index in waiting[-MAX_EXAMINED_WAITS:]:
+        for index in waiting[skipped:]:
             if (wait := self._wait_at(index)) is not None:
                 self.waits[index] = wait
+        self._end = self._periods.pop() if self._periods and self._periods[-1].ending else None
 
     def case_in(self, state: State, now: int) -> Case | None:
         """Return the Case of the job, or while it has no Pods, of the job that declares it."""
@@ -142,7 +175,8 @@ class JobOutline:
         periods = []
         for index, period in enumerate(self._periods):
             periods += self._cut(period, parts[index]) if index in parts else [period]
-        job = JobPeriods(self._life.state, periods, self.excerpt.end_time)
+        end = None if self._end is None else Moment(self._end.position, self._end.since)
+        job = JobPeriods(self._life.state, periods, self.excerpt.end_time, end)
         if periods:
             for rejection in self._rejections:
                 job.period_at(rejection.position, rejection.at).rejections.append(rejection)
@@ -178,28 +212,28 @@ class JobOutline:
         return sorted(OwnEvent(each.position, each.at, reasons.get(each.position)) for each in events)
 
     def _uncut_periods(self) -> Iterator[Period]:
-        """Yield the waits, runs and suspensions. One without a length counts only if nothing else does."""
-        ended = LATEST if self._life.ending is None else self._life.ending.at
-        steady = [each for each in self._life.periods if each.since < min(each.until, ended)]
-        if self._life.ending is not None:
-            while steady and steady[-1].activity is Activity.IDLE:
-                steady.pop()
-        position = self._history.events[0].position
-        for activity, group in groupby(steady or self._life.periods[:1], _activity_of):
-            alike = list(group)
-            since, until = alike[0].since, max(min(alike[-1].until, ended), alike[0].since)
-            position = max(position, self._position_of(since))
-            yield Period(activity, position, since, None if until == LATEST else until)
+        """Yield the waits, runs, suspensions and endings. A job that ends at once has a period, too."""
+        standings = list(self._life.standings)
+        if standings and standings[0].ending is not None:
+            standings.insert(0, Standing(standings[0].since, self._life.periods[0].activity))
+        steps, position = _steps_of(standings), self._history.events[0].position
+        for step, following in zip_longest(steps, steps[1:]):
+            position = max(position, self._position_of(step))
+            until = None if following is None else following.since
+            yield Period(step.activity, position, step.since, until, ending=step.ending)
 
-    def _position_of(self, since: int) -> int:
-        """Return the job's first event at a time, other than a rejection; without one, the log's position."""
-        events = self._turns.events
-        for event in events[bisect_left(events, since, key=attrgetter("at")) :]:
-            if event.at > since:
-                break
-            if event.reasons is None:
-                return event.position
-        return min(self._log.position_at(since), self.excerpt.last_position)
+    def _position_of(self, step: "_Step") -> int:
+        """Return the job's first event at a time, or for an ending its last; without one, the log's position.
+
+        A rejection does not count. If the log has no event at that time, a later one has told of it.
+        """
+        events, since = self._turns.events, step.since
+        first, end = (search(events, since, key=attrgetter("at")) for search in (bisect_left, bisect))
+        if own := [each.position for each in events[first:end] if each.reasons is None]:
+            return own[0] if step.ending is None else own[-1]
+        position = min(self._log.position_at(since), self.excerpt.last_position)
+        is_late = end < len(events) and self._time_of(position) != since
+        return events[end].position if is_late else position
 
     def _wait_at(self, index: int) -> Wait | None:
         """Return the part of a wait that the log covers; None if there is none."""
@@ -222,6 +256,9 @@ class JobOutline:
             last=last,
             until=until,
             is_over=period.until is not None,
+            ends_in_run=any(
+                each.activity is PeriodActivity.RUNNING for each in self._periods[index + 1 : index + 2]
+            ),
             turns=self._turns,
             case_in=self.case_in,
         )
@@ -243,9 +280,10 @@ class JobOutline:
                 part.first.position,
                 part.first.now,
                 wait.until,
-                part.examination,
+                part.recount or part.examination,
                 part.doubt or wait.doubt,
                 part.blockers,
+                opening=part.examination,
             )
             for part in parts
         ]
@@ -255,12 +293,23 @@ class JobOutline:
         return periods
 
 
-def _activity_of(period: SteadyPeriod) -> PeriodActivity:
-    if period.is_wait:
-        return PeriodActivity.WAITING
-    if period.activity is Activity.IDLE:
+class _Step(NamedTuple):
+    since: int
+    activity: PeriodActivity
+    ending: LifeState | None
+
+
+def _steps_of(standings: Sequence[Standing]) -> list[_Step]:
+    steps = (_Step(each.since, _activity_of(each), each.ending) for each in standings)
+    return [next(alike) for _, alike in groupby(steps, attrgetter("activity", "ending"))]
+
+
+def _activity_of(standing: Standing) -> PeriodActivity:
+    if standing.ending is not None or standing.activity is Activity.IDLE:
         return PeriodActivity.IDLE
-    return PeriodActivity.RUNNING if period.activity is Activity.RUNS else PeriodActivity.SUSPENDED
+    if standing.activity < Activity.RUNS:
+        return PeriodActivity.WAITING
+    return PeriodActivity.RUNNING if standing.activity is Activity.RUNS else PeriodActivity.SUSPENDED
 
 
 def _lacks_quota(cause: Finding) -> bool:

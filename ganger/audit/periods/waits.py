@@ -8,7 +8,7 @@ a cause passes, so these are turns, too:
 
 The turns of one burst share an examination: at its last rejection, or else at its end. After
 `MAX_EXAMINATIONS`, the examinations move apart, so that their number grows only with the logarithm of the
-wait's length.
+wait's length. The same holds after `MAX_FOLLOWED_EVENTS`, from where other jobs are not followed.
 """
 
 import enum
@@ -63,18 +63,20 @@ class Wait(NamedTuple):
     last: int
     until: int
     is_over: bool
+    ends_in_run: bool
     turns: JobTurns
     case_in: Callable[[State, int], Case | None]
 
 
 @dataclass
 class WaitPart:
-    """A part of a wait with one cause."""
+    """A part of a wait with one cause. `recount` is a later examination of a job that still lacks Pods."""
 
     first: Moment
     examination: Examination | None
     doubt: Doubt | None = None
     blockers: Blockers = field(default_factory=Blockers)
+    recount: Examination | None = None
 
 
 class _Appointment(NamedTuple):
@@ -131,7 +133,7 @@ class _Follower:
         self._sweep = sweep
         self._log = sweep.cluster.log
         self._lists = lists
-        self._listens_from = wait.last - MAX_FOLLOWED_EVENTS
+        self._listens_until = wait.first.position + MAX_FOLLOWED_EVENTS
         self._state: State | None = None
         """The State of the sweep, while the follower listens."""
         self._looked_at = 0
@@ -194,7 +196,7 @@ class _Follower:
         self._state = None
         if state is not None and case is not None and found is not None:
             self._listen(state, case, found, appointment)
-        now = appointment.now or (appointment.turn.now if state is None else state.at)
+        now = appointment.now or max(appointment.turn.now, 0 if state is None else state.at)
         self._examined = Moment(appointment.position, now)
         if appointment.now is None:
             self._last_event_turn = now
@@ -216,7 +218,7 @@ class _Follower:
         parts = self.parts
         if parts and is_same_cause(parts[-1].examination, found):
             if found is not None and found.code == Code.SCHEDULING_MINIMUM and not self._wait.is_over:
-                parts[-1].examination = found  # a wait that lasts must count the Pods that exist now
+                parts[-1].recount = found
             return
         if parts and self._is_in_burst_of_cause(turn):  # that cause did not outlast its burst
             turn, self._search = parts.pop().first, None
@@ -236,7 +238,7 @@ class _Follower:
         if found.exposure.reach is Reach.NONE:
             self._end_search(appointment.turn.now)
             return
-        if appointment.position < self._listens_from:
+        if appointment.position >= self._listens_until:
             self.stop_listening()
             return
         since = max(appointment.turn.now, self.parts[-1].first.now)
@@ -246,12 +248,17 @@ class _Follower:
         self._state, self._looked_at = state, state.position
 
     def _next_logged_turn(self) -> Moment | None:
-        """Return the cutter's next turn, or the earlier moment from which other jobs can be followed."""
+        """Return the cutter's next turn, or an earlier moment from which other jobs may have gone unseen."""
         turn = self._cutter.next_logged_turn(self._wait.last)
-        if self._cutter.exposure.reach is Reach.NONE or self._examined.position >= self._listens_from:
+        if self._cutter.exposure.reach is Reach.NONE or self._wait.last < self._listens_until:
             return turn
-        start = Moment(self._listens_from, self._time_of(self._listens_from))
-        return min(turn or start, start)
+        position = self._listens_until
+        if self._examined.position >= position:
+            position = max(self._log.position_at(self._end_of_pause()), self._examined.position) + 1
+        if position > self._wait.last:
+            return turn
+        unseen = Moment(position, self._time_of(position))
+        return min(turn or unseen, unseen)
 
     def _time_of(self, position: int) -> int:
         return next((each.at for each in self._log.search_positions([position])), self._examined.now)
@@ -269,7 +276,13 @@ class _Follower:
 
     def _appointment_for(self, turn: Moment) -> _Appointment | None:
         """Return when to examine the job after a turn; None if the turn only ends the wait."""
-        wait, settled = self._wait, self._end_of_burst(turn)
+        wait = self._wait
+        if self._count >= MAX_EXAMINATIONS and (paused := self._end_of_pause()) > turn.now + BURST_US:
+            self.parts[-1].doubt = Doubt.MANY_TURNS
+            if paused + BURST_US >= wait.until:
+                return None
+            turn = Moment(min(max(self._log.position_at(paused), turn.position), wait.last), paused)
+        settled = turn.now + BURST_US
         end = min(max(self._log.position_at(settled), turn.position), wait.last)
         own = (each for each in wait.turns.events_in(turn.position - 1, end) if each.at >= settled - BURST_US)
         rejection = max((each.position for each in own if each.reasons is not None), default=None)
@@ -281,13 +294,8 @@ class _Follower:
             end = min(max(end, self._lists.end_at(self._time_of(turn.position))), wait.last)
         return _Appointment(end, turn)
 
-    def _end_of_burst(self, turn: Moment) -> int:
-        settled = turn.now + BURST_US
-        paused = self._examined.now + (self._examined.now - self._wait.first.now) // _LATE_PAUSE_SHARE
-        if self._count < MAX_EXAMINATIONS or paused <= settled:
-            return settled
-        self.parts[-1].doubt = Doubt.MANY_TURNS
-        return paused
+    def _end_of_pause(self) -> int:
+        return self._examined.now + (self._examined.now - self._wait.first.now) // _LATE_PAUSE_SHARE
 
     def _is_repair(self, turn: Moment, settled: int, *, is_rejected: bool) -> bool:
         """Whether a turn comes just before the end of the wait, so that it leads to no further cause.
@@ -299,7 +307,9 @@ class _Follower:
         if not (self.parts and wait.is_over):
             return False
         if self._is_in_burst_of_cause(turn):
-            return not is_rejected and wait.until - turn.now <= MAX_PAUSE_US
+            return not is_rejected and wait.until - turn.now <= (
+                MAX_PAUSE_US if wait.ends_in_run else BURST_US
+            )
         return settled >= wait.until
 
     def _is_in_burst_of_cause(self, turn: Moment) -> bool:

@@ -43,7 +43,7 @@ def render_period(period: Period, audience: Audience) -> LifePeriod:
 
 
 def _render_cause(period: Period, audience: Audience) -> PeriodCause | None:
-    found = period.examination
+    found = period.opening
     if found is None or found.outlook is None:
         return None
     return PeriodCause(

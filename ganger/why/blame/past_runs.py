@@ -18,9 +18,10 @@ from ganger.history.job_subjects import subjects_of_job
 from ganger.history.lives import log_subject_of_job
 from ganger.interpreting.findings.changes import Change
 from ganger.interpreting.workloads.jobs.reader import JobFacts, JobReader
+from ganger.interpreting.workloads.lives.activity import Activity
 from ganger.interpreting.workloads.lives.demand import DatedDemand
 from ganger.interpreting.workloads.lives.pod_life import LifeStage, PodLife
-from ganger.interpreting.workloads.lives.runs import Activity, job_life
+from ganger.interpreting.workloads.lives.runs import job_life
 from ganger.interpreting.workloads.reporters.kubelet import LONG_RUN_US
 from ganger.store.log import MAX_POSITION
 from ganger.why.blame.written_fields import written_differences

@@ -87,8 +87,10 @@ def test_lasting_wait_for_pods_counts_those_that_exist_now(live):
     live.apply(second).wait(60)
 
     (period,) = life_of(live, "PodGroup/default/g").periods
+    story = build_story_page(Excerpt(live.cluster, Ref.parse("PodGroup/default/g")))
 
-    assert period.cause.summary == "it needs 3 Pods, and only 2 exist"
+    assert period.cause.summary == "it needs 3 Pods, and only 1 exists"
+    assert story.items[-1].findings[0].summary == "it needs 3 Pods, and only 2 exist"
 
 
 def test_repair_just_after_a_rejection_does_not_hide_its_cause(live):

@@ -11,7 +11,8 @@ from ganger.audit.story.story import build_story_page
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.history.excerpt import Excerpt
-from ganger.interpreting.workloads.lives.runs import Activity, length_of
+from ganger.interpreting.workloads.lives.activity import Activity
+from ganger.interpreting.workloads.lives.runs import length_of
 from ganger.report.projection import build_projection
 from support.objects.build import node, pod
 from support.running.observed import observed

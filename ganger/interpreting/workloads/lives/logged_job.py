@@ -89,6 +89,7 @@ class LoggedJob:
             minimums=self._minimums,
             reported=self.reported,
             ran=ran,
+            with_standings=True,
         )
 
     @property

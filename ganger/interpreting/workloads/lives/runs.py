@@ -13,7 +13,6 @@ Pod that went down in a stop counts only until that stop, however long it takes 
    deletion of its objects. A group that has lost all its Pods waits, unless an owner decides for it.
 """
 
-import enum
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby, takewhile
@@ -24,6 +23,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.interpreting.findings.stops import SLOW_END_US, Stop
+from ganger.interpreting.workloads.lives.activity import Activity
 from ganger.interpreting.workloads.lives.counts import (
     ACTIVE,
     COUNTERS,
@@ -37,6 +37,7 @@ from ganger.interpreting.workloads.lives.demand import DatedDemand
 from ganger.interpreting.workloads.lives.ending import Ending, LifeState
 from ganger.interpreting.workloads.lives.members import members_of
 from ganger.interpreting.workloads.lives.pod_life import PodLife
+from ganger.interpreting.workloads.lives.standings import Standing, settled_standings
 from ganger.interpreting.workloads.lives.trees import GroupMinimum
 
 ONE_POD_IS_ENOUGH: Final = (DatedDemand(needs=1),)
@@ -45,20 +46,6 @@ _REACTION_US: Final = 60 * SECOND
 """A run that ends so soon after a stop has ended because of that stop."""
 _FIRST_PODS_US: Final = 2 * SECOND
 """Pods that were created so soon after their job have replaced no others."""
-
-
-class Activity(enum.IntEnum):
-    """What a job does in a period. The first three are waits."""
-
-    LACKS_PODS = 0
-    """It has lost Pods, which are not replaced yet."""
-    LACKS_NODES = 1
-    """It waits for a queue or a scheduler, or for its first Pods."""
-    STARTS = 2
-    """The Pods that it needs have nodes, but do not run."""
-    RUNS = 3
-    SUSPENDED = 4
-    IDLE = 5
 
 
 class SteadyPeriod(msgspec.Struct, gc=False):
@@ -101,7 +88,7 @@ class JobLife(NamedTuple):
     """A job's periods, which follow each other without a gap.
 
     `bound` is when the Pods that it needs first had nodes, and `started` when they first ran. A job that
-    has an `ending` is idle from that time on.
+    has an `ending` is idle from that time on. It has `standings` only if they were asked for.
     """
 
     periods: Sequence[SteadyPeriod]
@@ -109,6 +96,7 @@ class JobLife(NamedTuple):
     started: int | None
     stops: Sequence[Stop]
     ending: Ending | None
+    standings: Sequence[Standing] = ()
 
     @property
     def state(self) -> LifeState:
@@ -130,6 +118,18 @@ class JobLife(NamedTuple):
         """Return when the job's present wait began; None if it does not wait."""
         waits = takewhile(lambda each: each.is_wait, reversed(self.periods))
         return min((each.since for each in waits), default=None)
+
+    def in_hindsight(self) -> "JobLife":
+        """Return this life with the standings that its periods and its ending show today."""
+        ended = LATEST if self.ending is None else self.ending.at
+        standings = [
+            Standing(each.since, each.activity)
+            for each in self.periods
+            if each.since < min(each.until, ended)
+        ]
+        if self.ending is not None and self.periods:
+            standings.append(Standing(max(ended, self.periods[0].since), Activity.IDLE, self.ending.state))
+        return self._replace(standings=standings)
 
     def runs(self) -> list[Run]:
         runs: list[Run] = []
@@ -229,6 +229,7 @@ def job_life(
     reported: Ending | None = None,
     ran: int | None = None,
     started_by: int | None = None,
+    with_standings: bool = False,
 ) -> JobLife:
     """Return the life of a job. The first of its `demands` holds from its creation on.
 
@@ -240,17 +241,41 @@ def job_life(
     if demands and demands[-1].has_controller:  # its own object says what it needs
         minimums = ()
     changes = count_changes(pods, demands, stops, minimums, created)
-    if started_by is not None:
-        changes.setdefault(2 * max(started_by, created), [0] * len(COUNTERS))
-    sweep = _Sweep(pods, demands or (DatedDemand(),), stops, started_by)
-    for moment in sorted(changes):
-        sweep.add_period(moment // 2, changes[moment])
+    sweep = _Sweep(pods, demands, stops, started_by)
+    for at, change in _in_order(changes, created, started_by):
+        sweep.add_period(at, change)
     if sweep.started is None and ran is not None:
         first = min((pod.started for pod in pods if pod.started is not None), default=ran)
         return job_life(
-            pods, demands, stops, created=created, minimums=minimums, reported=reported, started_by=first
+            pods,
+            demands,
+            stops,
+            created=created,
+            minimums=minimums,
+            reported=reported,
+            started_by=first,
+            with_standings=with_standings,
         )
-    return sweep.finish(reported)
+    life = sweep.finish(reported)
+    if not with_standings:
+        return life
+    if reported is not None and life.started is not None and life.started - reported.at <= SECOND:
+        reported = reported._replace(at=max(reported.at, life.started))  # a status has whole seconds
+    changes = count_changes(pods, demands, (), minimums, created)  # only hindsight ends a Pod at its stop
+    sweep, standings = _Sweep(pods, demands, stops, started_by), []
+    for at, change in _in_order(changes, created, started_by, None if reported is None else reported.at):
+        sweep.add_period(at, change)
+        standings.append(sweep.standing(reported))
+    return life._replace(standings=list(settled_standings(standings)))
+
+
+def _in_order(
+    changes: dict[int, list[int]], created: int, *further_times: int | None
+) -> Iterator[tuple[int, list[int]]]:
+    for at in further_times:
+        if at is not None:
+            changes.setdefault(2 * max(at, created), [0] * len(COUNTERS))
+    return ((moment // 2, changes[moment]) for moment in sorted(changes))
 
 
 class _Success(NamedTuple):
@@ -274,7 +299,7 @@ class _Sweep:
         self.started: int | None = None
         self._pods = pods
         self._has_owned_pods = any(pod.owner for pod in pods)
-        self._demands = demands
+        self._demands = demands or (DatedDemand(),)
         self._stops = stops
         self._started_by = LATEST if started_by is None else started_by
         self._counts = [0] * len(COUNTERS)
@@ -289,7 +314,7 @@ class _Sweep:
     def add_period(self, at: int, changes: Sequence[int]) -> None:
         self._counts = [count + change for count, change in zip(self._counts, changes, strict=True)]
         active, bound, running, succeeded, *_ = self._counts
-        demand = self._demands[self._counts[DEMAND]]
+        demand = self._demand
         self._most_done = max(self._most_done, running + succeeded)
         if self.started is None:
             self._note_first_steps(at, self._needed_pods(demand))
@@ -384,6 +409,20 @@ class _Sweep:
             return Activity.LACKS_NODES
         return Activity.LACKS_PODS if self._most_done and not has_nodes else Activity.IDLE
 
+    def standing(self, reported: Ending | None) -> Standing:
+        """Return how the job stands in the last period so far."""
+        last = self._periods[-1]
+        ending = self._ending(reported if reported is not None and reported.at <= last.since else None)
+        return Standing(last.since, last.activity, None if ending is None else ending.state)
+
+    @property
+    def _demand(self) -> DatedDemand:
+        return self._demands[self._counts[DEMAND]]
+
+    def _pods_so_far(self) -> list[PodLife]:
+        now = self._periods[-1].since
+        return [pod for pod in self._pods if pod.created <= now]
+
     def finish(self, reported: Ending | None) -> JobLife:
         ending = self._ending(reported)
         periods = self._periods if ending is None else self._periods_until(ending.at)
@@ -396,10 +435,10 @@ class _Sweep:
         if reported is not None and reported.is_result:
             return reported
         last = self._periods[-1]
-        demand = self._demands[-1]
+        demand = self._demand
         ending = reported
         if ending is None and self._has_ended_with_its_pods():
-            was_deleted = any(pod.was_deleted for pod in self._pods) or demand.needs > 0
+            was_deleted = demand.needs > 0 or any(pod.was_deleted for pod in self._pods_so_far())
             is_gone = was_deleted and not demand.has_object
             ending = Ending(last.since, LifeState.DELETED if is_gone else LifeState.UNKNOWN)
         if ending is None and last.activity is Activity.IDLE and not demand.is_scaled_to_zero:
@@ -408,18 +447,18 @@ class _Sweep:
 
     def _has_ended_with_its_pods(self) -> bool:
         """Whether the job has no Pods, and no object that would make or await further Pods."""
-        demand = self._demands[-1]
+        demand = self._demand
         if self._counts[ACTIVE] or demand.has_controller or demand.is_held or demand.awaits_pods:
             return False
         return self.bound is not None or not demand.needs or not demand.has_object
 
     def _failure_of_pods(self, ending: Ending | None) -> Ending | None:
         """A controller or a queue may try again, so then only a status reports a failure."""
-        demand = self._demands[-1]
+        demand = self._demand
         if self._counts[ACTIVE] or demand.has_controller or demand.is_held:
             return None
         since = -1 if self._success is None else self._success.at
-        last_pods = [member[-1] for member in members_of(self._pods) if member[-1].created > since]
+        last_pods = [member[-1] for member in members_of(self._pods_so_far()) if member[-1].created > since]
         if not any(pod.phase == "Failed" and not pod.was_deleted for pod in last_pods):
             return None
         last = max(last_pods, key=lambda pod: pod.ended or 0)
@@ -443,10 +482,11 @@ class _Sweep:
 
     def _have_all_pods_succeeded(self) -> bool:
         """Those that a group lacks for its minimum may have been deleted before the log began."""
-        demand = self._demands[-1]
-        if demand.has_controller or demand.is_held or not self._pods:
+        demand = self._demand
+        if self._counts[ACTIVE] or demand.has_controller or demand.is_held:
             return False
-        return all(pod.has_succeeded for pod in self._pods)
+        pods = self._pods_so_far()
+        return bool(pods) and all(pod.has_succeeded for pod in pods)
 
     def _periods_until(self, over: int) -> list[SteadyPeriod]:
         """Return the periods. A job that ends soon after it has lost Pods has not waited for new Pods."""

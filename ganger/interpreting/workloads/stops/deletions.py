@@ -14,9 +14,10 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.interpreting.findings.stops import Stop, StopCause, StopDetail, StopSign
+from ganger.interpreting.workloads.lives.activity import Activity
 from ganger.interpreting.workloads.lives.demand import DatedDemand
 from ganger.interpreting.workloads.lives.pod_life import LOG_DELAY_US, PodLife
-from ganger.interpreting.workloads.lives.runs import Activity, SteadyPeriod, job_life
+from ganger.interpreting.workloads.lives.runs import SteadyPeriod, job_life
 
 _TAKEDOWN_US: Final = 60 * SECOND
 """A job that is being taken down can outlast its Pods by this time, as in a deleted namespace."""
