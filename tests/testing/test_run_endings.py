@@ -33,7 +33,7 @@ def failure_of(fails):
 
     unshrunk = settings(SETTINGS, phases=[Phase.generate], max_examples=50)
     with pytest.raises(AssertionError, match="it has tripped") as raised:
-        run_state_machine_as_test(seed(0)(lambda: Tripping()), settings=unshrunk)
+        run_state_machine_as_test(seed(0)(Tripping), settings=unshrunk)
     return raised.value.__notes__
 
 
