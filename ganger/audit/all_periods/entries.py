@@ -1,15 +1,12 @@
 """Turns the lives of jobs into the entries of the list: one for each period, and one for the end."""
 
-from bisect import bisect_left
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
-from operator import attrgetter
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from ganger.audit.all_periods.identities import Identities, Identity
 from ganger.audit.all_periods.roster import JobName, JobRoster
-from ganger.audit.periods.items import PeriodActivity
 from ganger.audit.periods.periods import JobOutline, JobPeriods, Period, periods_of_jobs
 from ganger.audit.story.past_job import PastJob
 from ganger.domain.kube.phrase import Ref
@@ -19,17 +16,9 @@ from ganger.history.excerpt import Excerpt, ExcerptBound
 from ganger.history.job_subjects import subjects_of_job
 from ganger.history.lives import ObjectLife
 from ganger.history.times.moments import Moment
-from ganger.interpreting.workloads.lives.ending import Ending, LifeState
-from ganger.interpreting.workloads.lives.runs import JobLife
+from ganger.interpreting.workloads.lives.ending import LifeState
 from ganger.why.case.case import Case
 from ganger.worker.cluster import Cluster
-
-_STATE_IN: Final = {
-    PeriodActivity.WAITING: LifeState.WAITING,
-    PeriodActivity.RUNNING: LifeState.RUNNING,
-    PeriodActivity.SUSPENDED: LifeState.SUSPENDED,
-    PeriodActivity.IDLE: LifeState.SUSPENDED,
-}
 
 
 class Entry(NamedTuple):
@@ -44,14 +33,20 @@ class Entry(NamedTuple):
 
 @dataclass(frozen=True)
 class _ExcerptUpToState(Excerpt):
-    """An excerpt that looks for a job's objects in `state`, so that it needs no lock of the cluster."""
+    """An excerpt that looks for a job's objects in `state`, so that it needs no lock of the cluster.
+
+    If the job has had nothing but some `pods`, it needs no search either.
+    """
 
     state: State | None = None
+    pods: Collection[str] | None = None
 
     @cached_property
     def subjects(self) -> list[str]:
         if self.kind is not None:
             return [self.ref.subject]
+        if self.pods is not None:
+            return [self.ref.subject, *self.pods]
         return subjects_of_job(self.cluster, self.ref, self.state)
 
 
@@ -69,9 +64,8 @@ class _Job(JobOutline):
         self.name = name
         self.past = past
         self.history = history
-        self.life: JobLife = past.job_life(history)
         self._give_way = give_way
-        super().__init__(past.excerpt, history, self.life, changes)
+        super().__init__(past.excerpt, history, past.job_life(history), changes)
 
     def case_in(self, state: State, now: int) -> Case | None:
         self._give_way()
@@ -86,7 +80,8 @@ def entries_of(
     end, changes = ExcerptBound(now, state.position), ChangeRanges(cluster, state.position)
     jobs = []
     for name in names:
-        past = PastJob(_ExcerptUpToState(cluster, name.ref, until=end, state=state), last_state=state)
+        excerpt = _ExcerptUpToState(cluster, name.ref, until=end, state=state, pods=name.only_pods)
+        past = PastJob(excerpt, last_state=state)
         jobs += [
             _Job(name, past, history, changes, give_way)
             for history in past.excerpt.object_lifetimes
@@ -119,21 +114,13 @@ def _entries_of_job(job: _Job, periods: JobPeriods, start: int) -> Iterator[Entr
     for period in periods.periods:
         if merger is None or period.position < merger.moment.position:
             position = max(position, period.position)
-            yield entry(Moment(position, period.since), _STATE_IN[period.activity], _without_findings(period))
+            yield entry(Moment(position, period.since), period.state, _without_findings(period))
     if merger is not None:
         yield entry(merger.moment, LifeState.UNKNOWN, None)
-    elif (ending := job.life.ending) is not None:
-        position = max(position, _position_of(ending, job.history))
-        yield entry(Moment(position, max(ending.at, periods.periods[-1].since)), ending.state, None)
-
-
-def _position_of(ending: Ending, history: ObjectLife) -> int:
-    """Return the last of the job's events that were logged together when it had just ended."""
-    events, time_of = history.events, attrgetter("at")
-    logged = events[min(bisect_left(events, ending.at, key=time_of), len(events) - 1)].at
-    return events[bisect_left(events, logged + 1, key=time_of) - 1].position
+    elif (end := periods.end) is not None:
+        yield entry(Moment(max(position, end.position), end.now), periods.state, None)
 
 
 def _without_findings(period: Period) -> Period:
-    found = period.examination
-    return period if found is None else replace(period, examination=found._replace(findings=()))
+    found, opening = (each and each._replace(findings=()) for each in (period.examination, period.opening))
+    return replace(period, examination=found, opening=opening)

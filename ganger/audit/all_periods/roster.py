@@ -6,20 +6,25 @@ The jobs are those of a report, so its tracker assigns each Pod, group and objec
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from itertools import takewhile
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from ganger.audit.periods.finality import LOOK_AHEAD_US
 from ganger.domain import events as ev
-from ganger.domain.kube.kinds import POD_GROUP
+from ganger.domain.kube.kinds import NODE, POD, POD_GROUP
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.state import State
 from ganger.history.times.moments import Moment
 from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.interpreting.workloads.jobs.ownership import keep_ownership_indexes
 from ganger.interpreting.workloads.lives.ending import LifeState
+from ganger.interpreting.workloads.read_kinds.events import KUBE_EVENT
+from ganger.interpreting.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.report.tracked_job import TrackedJob
 from ganger.report.tracker import JobTracker
 from ganger.worker.cluster import Cluster
+
+_MAX_KNOWN_PODS: Final = 1_000
+_NO_PARTS: Final = (NODE.name, KUBE_EVENT.kind.name, POD_STATUS.kind.name)
 
 
 class Merger(NamedTuple):
@@ -38,6 +43,7 @@ class JobName:
 
     `arrivals` are the positions at which the roster first saw each of them. `touched` is the position of the
     last event that concerned one. `runs` are the tracker's jobs with that name, while they can still change.
+    `only_pods` has the subjects of all their Pods, if they have had no group and no other part.
     """
 
     ref: Ref
@@ -45,6 +51,17 @@ class JobName:
     arrivals: list[int] = field(default_factory=list)
     mergers: list[Merger] = field(default_factory=list)
     runs: dict[str, TrackedJob] = field(default_factory=dict)
+    only_pods: set[str] | None = field(default_factory=set)
+
+    def note_objects(self, subjects: Iterable[str]) -> None:
+        """Note the subjects of an event that concerns one of these jobs."""
+        for subject in subjects:
+            if self.only_pods is None or len(self.only_pods) > _MAX_KNOWN_PODS:
+                self.only_pods = None
+            elif subject.startswith(f"{POD.name}/"):
+                self.only_pods.add(subject)
+            elif subject != self.ref.subject and subject.partition("/")[0] not in _NO_PARTS:
+                self.only_pods = None
 
 
 class JobRoster:
@@ -62,6 +79,8 @@ class JobRoster:
         self._names: dict[str, JobName] = {}
         """By subject. The one that was touched last comes last."""
         self._name_of_run: dict[str, JobName] = {}
+        self._first_runs = {run.id for run in self._index.jobs}
+        """The roster does not know which Pods these had before its start."""
         for run in self._index.jobs:
             self._touch(run)
         self._review(self._names.values())
@@ -106,12 +125,15 @@ class JobRoster:
         """Yield each event to the tracker, and touch the jobs that its objects had before and have after."""
         job_of = self._index.job_of
         for event in events:
-            subjects = _subjects_of(event.payload)
-            before = list(map(job_of.get, subjects))
+            subjects = ev.subjects_of_event(event.payload)
+            members = (*subjects, *_qualified_subject_of(event.payload))
+            before = list(map(job_of.get, members))
             yield event
-            runs = {each.id: each for each in (*before, *map(job_of.get, subjects)) if each is not None}
+            runs = {each.id: each for each in (*before, *map(job_of.get, members)) if each is not None}
             for run in runs.values():
                 self._touch(run)
+                if (name := self._name_of_run.get(run.id)) is not None:
+                    name.note_objects(subjects)
             give_way()
 
     def _touch(self, run: TrackedJob) -> None:
@@ -123,6 +145,8 @@ class JobRoster:
             subject = _subject_of(run)
             name = self._names.setdefault(subject, JobName(Ref.parse(subject), position))
             name.arrivals.append(position)
+            if run.id in self._first_runs or len(run.pods) + len(run.parts) > 1:
+                name.only_pods = None
             name.runs[run.id], self._name_of_run[run.id] = run, name
         name.touched = position
         self._names[name.ref.subject] = self._names.pop(name.ref.subject)
@@ -130,6 +154,8 @@ class JobRoster:
     def _note_merger(self, part: TrackedJob, whole: TrackedJob) -> None:
         name = self._name_of_run.get(part.id)
         self._touch(whole)
+        if whole.id in self._name_of_run:
+            self._name_of_run[whole.id].only_pods = None
         if name is not None and name.ref.subject != whole.subject:
             self._touch(part)
             now = Moment(self.state.position, self.state.at)
@@ -140,17 +166,19 @@ class JobRoster:
         for name in names:
             for run in [each for each in name.runs.values() if not self._index.is_open(each)]:
                 del name.runs[run.id], self._name_of_run[run.id]
-            if any(map(_is_restless, name.runs.values())):
+            if any(_is_restless(run, self.state.at) for run in name.runs.values()):
                 self.restless.add(name)
             else:
                 self.restless.discard(name)
 
 
-def _is_restless(run: TrackedJob) -> bool:
-    """The cause of a wait depends on the whole cluster, and whether a silent Pod runs on its node."""
-    return run.whole_life().state is LifeState.WAITING or any(
-        pod.life.was_silent for pod in run.pods.values()
-    )
+def _is_restless(run: TrackedJob, now: int) -> bool:
+    """The cause of a wait depends on the whole cluster, and whether a silent Pod runs depends on its node."""
+    if any(pod.life.was_silent for pod in run.pods.values()):
+        return True
+    settled = run.mutable_copy()  # the tracker takes in the latest events only when time goes on
+    settled.recompute_stage_and_demand(now)
+    return settled.whole_life().state is LifeState.WAITING
 
 
 def _subject_of(run: TrackedJob) -> str:
@@ -159,8 +187,8 @@ def _subject_of(run: TrackedJob) -> str:
     return run.subject if pod is None or pod.group is None else f"{POD_GROUP.name}/{pod.group}"
 
 
-def _subjects_of(payload: ev.Payload) -> tuple[str, ...]:
-    subjects = ev.subjects_of_event(payload)
-    if isinstance(payload, ev.ObjectObserved | ev.ObjectGone):  # the tracker's kinds have an API group
-        return (*subjects, f"{payload.kind}/{payload.key}")
-    return subjects
+def _qualified_subject_of(payload: ev.Payload) -> tuple[str, ...]:
+    """The tracker knows the object of a job by a kind with its API group."""
+    if isinstance(payload, ev.ObjectObserved | ev.ObjectGone):
+        return (f"{payload.kind}/{payload.key}",)
+    return ()
