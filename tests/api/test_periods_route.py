@@ -208,7 +208,7 @@ def test_tenant_gets_own_jobs_without_hidden_names(api, live, read, tmp_path):
     assert "secret" not in str(page)
     assert "theirs" not in str(page)
     assert read(f"cursor={page['cursor']}", **bearer("ada"))["items"] == []
-    assert api.client.get(f"{PERIODS}?namespace=theirs", **bearer("ada")).status_code == 403
+    assert api.client.get(f"{PERIODS}?namespace=theirs", headers=bearer("ada")).status_code == 403
 
 
 def test_pruned_log_lists_what_was_under_way_and_refuses_an_older_place(api, live, read):

@@ -44,6 +44,7 @@ QUESTIONS = {
     "history": lambda cluster, name: cluster.history(name),
     "story": lambda cluster, name: cluster.story(name),
     "rejections": lambda cluster, _: cluster.rejections(explain=True),
+    "periods": lambda cluster, _: cluster.periods(),
     "report": lambda cluster, _: cluster.report(by="job"),
     "changes": lambda cluster, _: cluster.changes(all=True),
     "whatif": lambda cluster, _: cluster.whatif(node("new", gpu=8), at=4).jobs,
