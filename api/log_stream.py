@@ -10,6 +10,7 @@ from itertools import chain, groupby, islice
 from typing import Final, TypeAlias
 
 from starlette.concurrency import run_in_threadpool
+from starlette.responses import StreamingResponse
 
 from ganger.api.replies import encode_log_item
 from ganger.domain.errors import Expired
@@ -99,6 +100,12 @@ class LogGrowthWaiter:
         for loop, event in self._waiting:
             loop.call_soon_threadsafe(event.set)
         self._waiting.clear()
+
+
+def event_stream_reply(frames: AsyncIterator[bytes]) -> StreamingResponse:
+    """Return an answer of server-sent events, which no proxy should buffer."""
+    headers = {"Cache-Control": "no-store", "X-Accel-Buffering": "no"}
+    return StreamingResponse(prepend_sse_comment(frames), media_type=MEDIA_TYPE, headers=headers)
 
 
 async def prepend_sse_comment(frames: AsyncIterator[bytes]) -> AsyncIterator[bytes]:

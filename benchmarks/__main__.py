@@ -35,6 +35,7 @@ MODULES = {
     "clusters": ("P27",),
     "new_connections": ("P270", "P271"),
     "mixed_load": ("P250", "P251"),
+    "followers": ("P252", "P253"),
     "startup": ("P28", "P29", "P120"),
     "pages": ("P30", "P31", "P86", "P87"),
     "readers": ("P260", "P261", "P262", "P263"),

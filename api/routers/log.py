@@ -5,7 +5,7 @@ from typing import Annotated, Any, Final
 
 import msgspec
 from fastapi import APIRouter, Header, Query, Request
-from fastapi.responses import Response, StreamingResponse
+from fastapi.responses import Response
 from pydantic import Field
 
 from ganger.api.concurrency_limits import ConcurrencyLimit, LimitedRoute, concurrency_limits_of
@@ -14,8 +14,8 @@ from ganger.api.kubernetes.reading import parse_resource_version
 from ganger.api.line_streams import NDJSON, LineStream
 from ganger.api.log_stream import (
     MEDIA_TYPE,
+    event_stream_reply,
     iterate_filtered_events,
-    prepend_sse_comment,
     read_filtered_events,
     resolve_start_position,
     stream_sse_events,
@@ -98,9 +98,8 @@ def log(
     start = _start_position(cluster, query.after, last_event_id if is_stream else None)
     after = max(start, period.after)
     if is_stream:
-        headers = {"Cache-Control": "no-store", "X-Accel-Buffering": "no"}
         frames = stream_sse_events(cluster.log, served.tail, after, subjects, query.type, of_object)
-        return StreamingResponse(prepend_sse_comment(frames), media_type=MEDIA_TYPE, headers=headers)
+        return event_stream_reply(frames)
     if NDJSON in accept and query.limit is None:
         events = iterate_filtered_events(
             cluster.log, after, subjects, query.type, until=period.last, of_object=of_object

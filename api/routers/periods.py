@@ -1,9 +1,10 @@
 """The periods of all jobs."""
 
 import asyncio
+from functools import partial
 from typing import Annotated, Final
 
-from fastapi import APIRouter, Query, Request
+from fastapi import APIRouter, Header, Query, Request
 from fastapi.responses import Response
 from msgspec.structs import replace
 from pydantic import BaseModel, Field
@@ -11,7 +12,10 @@ from starlette.concurrency import run_in_threadpool
 
 from ganger.api.access import user_access_of
 from ganger.api.concurrency_limits import concurrency_limits_of
-from ganger.api.replies import json_reply
+from ganger.api.log_stream import MEDIA_TYPE, PAGE, event_stream_reply
+from ganger.api.period_stream import open_period_stream
+from ganger.api.replies import JSON, json_reply
+from ganger.api.routers.log import LastEventId
 from ganger.api.routers.rejections import make_why_predicate
 from ganger.api.schemas import openapi_responses
 from ganger.api.served_cluster import ExistingCluster, ServedCluster
@@ -28,10 +32,10 @@ from ganger.audit.all_periods.pages import (
 )
 from ganger.audit.all_periods.shared_list import SharedPeriodList
 from ganger.audit.periods.finality import LOOK_AHEAD_US
-from ganger.domain.kube.times import LATEST, SECOND
+from ganger.domain.kube.times import LATEST, SECOND, rfc3339_micro
 from ganger.history.cursors import require_unpruned
-from ganger.history.selection import EventSelection, parse_period
-from ganger.history.times.moments import MOMENT_FORMS, Moment
+from ganger.history.selection import EventSelection, parse_period, parse_time_field
+from ganger.history.times.moments import MOMENT_FORMS, Moment, is_relative_time
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 
@@ -86,15 +90,27 @@ class PeriodQuery(BaseModel):
 @router.get(
     "/periods",
     summary="The waits, runs and ends of all jobs",
-    responses=openapi_responses(PeriodPage, 400, 404, 410, 429),
+    responses=openapi_responses(PeriodPage, 400, 404, 410, 429, texts=(MEDIA_TYPE,)),
 )
 async def periods(
-    request: Request, served: ExistingCluster, query: Annotated[PeriodQuery, Query()]
+    request: Request,
+    served: ExistingCluster,
+    *,
+    query: Annotated[PeriodQuery, Query()],
+    accept: Annotated[
+        str, Header(description=f"`{JSON}` for a page, `{MEDIA_TYPE}` to follow the list")
+    ] = JSON,
+    last_event_id: LastEventId = None,
 ) -> Response:
     """One item for each period of each job, and one for its end. An item is listed once it is final.
 
     That takes a few seconds. Without `cursor`, the last page waits for what happened before the request.
+    As server-sent events, the last item of each position has a cursor as its id.
     """
+    if MEDIA_TYPE in accept:
+        first = await run_in_threadpool(_query_of_stream, served.cluster, query, last_event_id)
+        read = partial(_read_page_of_stream, request, served, first)
+        return event_stream_reply(await open_period_stream(served, read))
     delay = 0 if query.cursor else await run_in_threadpool(_seconds_until_final, served.cluster, query)
     final_at = asyncio.get_running_loop().time() + delay
     page = await _read_page_in_slot(request, served, query)
@@ -111,6 +127,30 @@ def read_periods(
     shared = served.tool_cache(SharedPeriodList)
     give_way = ThreadThrottle().sleep_while_others_busy
     return list_periods(shared, wanted, after, limit, may_be_behind=may_be_behind, give_way=give_way)
+
+
+def _query_of_stream(cluster: Cluster, query: PeriodQuery, last_event_id: str | None) -> PeriodQuery:
+    """Return the query for a stream's first page. Raises BadRequest or Expired.
+
+    An age in `since` counts from the first connection. If it moved with the clock, it would skip items.
+    """
+    if query.until:
+        raise bad_value_error("until", query.until, "cannot be used with a stream, which has no end")
+    changes: dict[str, object] = {"limit": PAGE}
+    if last_event_id:
+        place_of_cursor(cluster.log, last_event_id, "Last-Event-ID")  # so that an error names the header
+        changes |= {"cursor": last_event_id, "after": 0}
+    if query.since and is_relative_time(query.since):
+        since = rfc3339_micro(parse_time_field(cluster, "since", query.since))
+        changes["since"] = None if last_event_id else since
+    return query.model_copy(update=changes)
+
+
+def _read_page_of_stream(
+    request: Request, served: ServedCluster, first: PeriodQuery, cursor: str | None
+) -> PeriodPage:
+    query = first if cursor is None else first.model_copy(update={"cursor": cursor, "after": 0})
+    return _read_page(request, served, query)
 
 
 def _seconds_until_final(cluster: Cluster, query: PeriodQuery) -> float:

@@ -86,6 +86,15 @@ def is_position_time_or_age(text: str) -> bool:
     return True
 
 
+def is_relative_time(text: str) -> bool:
+    """Return True if a valid moment depends on when it is read, as an age does."""
+    try:
+        parse_rfc3339(text)
+    except ValueError:
+        return not text.isdecimal()
+    return False
+
+
 def human_time_to_rfc3339(cluster: Cluster, text: str, zone: tzinfo | None = UTC) -> str | None:
     """Convert a time such as `yesterday 14:30` to RFC 3339; None if it is in no such format.
 

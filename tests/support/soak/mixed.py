@@ -76,15 +76,15 @@ class MixedLoad:
     def __init__(self, harness: Harness, servers: Sequence[Server]) -> None:
         self.acknowledged = Acknowledged()
         self._harness = harness
-        self._servers = servers
+        self.servers = servers
 
     def measure(self, writes: int, *, with_readers: bool) -> Measured:
         """Run until so many writes are acknowledged, and start one gang after the other meanwhile."""
         measured, ended = Measured(), Event()
         began, cpu_before, writes_before = time.monotonic(), self._cpu_s(), len(self.acknowledged)
         with ThreadPoolExecutor() as threads, ExitStack() as stack:
-            for server in self._servers:
-                writers = WRITERS // len(self._servers)
+            for server in self.servers:
+                writers = WRITERS // len(self.servers)
                 stack.enter_context(writing(server, self.acknowledged, self._harness.random, writers))
             stack.callback(ended.set)
             clients = [threads.submit(self._probe, measured, ended)]
@@ -99,14 +99,14 @@ class MixedLoad:
         return measured
 
     def _cpu_s(self) -> float:
-        return sum(sum(psutil.Process(each.process.pid).cpu_times()[:2]) for each in self._servers)
+        return sum(sum(psutil.Process(each.process.pid).cpu_times()[:2]) for each in self.servers)
 
     def _probe(self, measured: Measured, ended: Event) -> None:
         while not (measured.binding_s and ended.wait(_PROBE_PAUSE_S)):
-            measured.binding_s.append(_seconds_until_bound(self._servers[-1]))
+            measured.binding_s.append(_seconds_until_bound(self.servers[-1]))
 
     def _read(self, measured: Measured, ended: Event) -> None:
-        for server in cycle(self._servers):
+        for server in cycle(self.servers):
             for name, path in QUESTIONS.items():
                 began = time.monotonic()
                 reply = httpx2.get(server.url + path, timeout=TIMEOUT_S)
