@@ -236,15 +236,19 @@ class JobOutline:
         return events[end].position if is_late else position
 
     def _wait_at(self, index: int) -> Wait | None:
-        """Return the part of a wait that the log covers; None if there is none."""
+        """Return the part of a wait that the log covers; None if there is none, or the job started at once."""
         period, excerpt = self._periods[index], self.excerpt
         until = excerpt.end_time if period.until is None else period.until
+        following = self._periods[index + 1] if period.until is not None else None
+        ends_in_run = following is not None and following.activity is PeriodActivity.RUNNING
         first, last = max(period.position, self._start), excerpt.last_position
+        end = last + 1 if following is None else following.position
+        rejected = [each.position for each in self._turns.events_in(first - 1, end - 1) if each.reasons]
+        if ends_in_run and until - period.since < MAX_PAUSE_US and not rejected:
+            return None
         if self._is_snapshot:
             first = last = excerpt.cluster.position
         elif period.until is not None:
-            following = self._periods[index + 1].position if self._periods[index + 1 :] else last + 1
-            rejected = (each.position for each in self._rejections if first <= each.position < following)
             last = min(max([self._log.position_at(until - 1), *rejected]), last)
         seen = self._time_of(first)
         if seen - period.since > MAX_PAUSE_US or self._has_gap(period.since, until):
@@ -256,9 +260,7 @@ class JobOutline:
             last=last,
             until=until,
             is_over=period.until is not None,
-            ends_in_run=any(
-                each.activity is PeriodActivity.RUNNING for each in self._periods[index + 1 : index + 2]
-            ),
+            ends_in_run=ends_in_run,
             turns=self._turns,
             case_in=self.case_in,
         )
