@@ -62,10 +62,9 @@ class _Job(JobOutline):
         give_way: Callable[[], None],
     ) -> None:
         self.name = name
-        self.past = past
         self.history = history
         self._give_way = give_way
-        super().__init__(past.excerpt, history, past.job_life(history), changes)
+        super().__init__(past.excerpt, history, past.life_as_seen(history), changes)
 
     def case_in(self, state: State, now: int) -> Case | None:
         self._give_way()
@@ -90,7 +89,6 @@ def entries_of(
         give_way()
     entries: dict[JobName, list[Entry]] = {name: [] for name in names}
     for job, periods in zip(jobs, periods_of_jobs(jobs) if jobs else (), strict=True):
-        job.past.exclude_preemptors_from_overtakers(job.history, periods)
         entries[job.name] += _entries_of_job(job, periods, roster.start)
     return entries
 
@@ -114,7 +112,8 @@ def _entries_of_job(job: _Job, periods: JobPeriods, start: int) -> Iterator[Entr
     for period in periods.periods:
         if merger is None or period.position < merger.moment.position:
             position = max(position, period.position)
-            yield entry(Moment(position, period.since), period.state, _without_findings(period))
+            told = None if period.ending else _without_findings(period)  # it was listed as the end
+            yield entry(Moment(position, period.since), period.state, told)
     if merger is not None:
         yield entry(merger.moment, LifeState.UNKNOWN, None)
     elif (end := periods.end) is not None:

@@ -6,6 +6,7 @@ from typing import Final, NamedTuple
 from msgspec import structs
 
 from ganger.audit.periods.exposure import Exposure, exposure_of
+from ganger.audit.periods.log_times import LogTimes
 from ganger.domain import events as ev
 from ganger.domain.kube.kinds import POD, POD_GROUP, find_kind
 from ganger.domain.kube.phrase import Audience, Phrase, Ref
@@ -160,12 +161,13 @@ class RecordedLists:
 
     def __init__(self, log: EventLog) -> None:
         self._log = log
+        self._times = LogTimes(log)
         self._ends: dict[int, int] = {}
 
     def end_at(self, at: int) -> int:
         """Return the position at which the lists end that a recorder was reading at a time."""
         if at not in self._ends:
-            end = self._log.position_at(at)
+            end = self._times.position_at(at)
             earlier = self._marks_between(at - _MAX_LIST_US, at)
             later = self._marks_between(at, earlier[-1].at + _MAX_LIST_US) if earlier else []
             listed = [each for each in later if each.type == ev.KindListed.__name__]
@@ -182,6 +184,6 @@ class RecordedLists:
 
     def _marks_between(self, after: int, until: int) -> list[StoredEvent]:
         """Return the events between two times which show that a recorder reads."""
-        log = self._log
-        events = log.history(ev.CLUSTER, after=log.position_at(after), until=log.position_at(until))
+        first, last = map(self._times.position_at, (after, until))
+        events = self._log.history(ev.CLUSTER, after=first, until=last) if first < last else ()
         return [each for each in events if each.type in _MARKS_OF_LISTS]

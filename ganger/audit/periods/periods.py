@@ -8,7 +8,7 @@ its position. Nothing here may look further ahead than `finality.py` allows.
 from bisect import bisect, bisect_left
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
-from itertools import groupby, pairwise, zip_longest
+from itertools import chain, groupby, pairwise, zip_longest
 from operator import attrgetter
 from typing import Final, NamedTuple
 
@@ -16,10 +16,11 @@ from ganger.audit.periods.blockers import Blockers
 from ganger.audit.periods.cutter import JobTurns, OwnEvent
 from ganger.audit.periods.examination import Examination, case_in
 from ganger.audit.periods.items import PeriodActivity
+from ganger.audit.periods.log_times import LogTimes
 from ganger.audit.periods.rest_of_tree import lasting_changes_of_tree, root_above
 from ganger.audit.periods.sweep import BURST_US, Sweep
 from ganger.audit.periods.turns import WaitTurns, reasons_of
-from ganger.audit.periods.victims import reported_victims, victims_of_attempts
+from ganger.audit.periods.victims import PreemptionReports, reported_victims, victims_of_attempts
 from ganger.audit.periods.waits import Doubt, Wait, WaitPart, cut_waits
 from ganger.domain import events as ev
 from ganger.domain.kube.times import LATEST
@@ -122,6 +123,10 @@ def periods_of_jobs(jobs: Sequence["JobOutline"]) -> list[JobPeriods]:
     sweep = Sweep(jobs[0].excerpt.cluster)
     parts = iter(cut_waits(sweep, (wait for job in jobs for wait in job.waits.values())))
     every = [job.with_parts({index: next(parts) for index in job.waits}) for job in jobs]
+    windows = [job.positions_of_preempting(each, sweep.times) for job, each in zip(jobs, every, strict=True)]
+    reports = PreemptionReports(sweep.cluster.log, chain.from_iterable(windows))
+    for job, periods, positions in zip(jobs, every, windows, strict=True):
+        job.add_victims(periods, reports.within(positions))
     _add_rivals_in_queues(jobs, every, sweep)
     return every
 
@@ -176,29 +181,34 @@ class JobOutline:
         for index, period in enumerate(self._periods):
             periods += self._cut(period, parts[index]) if index in parts else [period]
         end = None if self._end is None else Moment(self._end.position, self._end.since)
-        job = JobPeriods(self._life.state, periods, self.excerpt.end_time, end)
+        state = (self._end and self._end.ending) or self._life.state
+        job = JobPeriods(state, periods, self.excerpt.end_time, end)
         if periods:
             for rejection in self._rejections:
                 job.period_at(rejection.position, rejection.at).rejections.append(rejection)
-            for position, victim in self._victims(job):
-                job.period_at(position, self._time_of(position)).victims[victim] = None
         return job
 
-    def _victims(self, job: JobPeriods) -> Iterator[tuple[int, str]]:
+    def add_victims(self, job: JobPeriods, reports: Sequence[ev.Event]) -> None:
         cluster, events = self.excerpt.cluster, self._history.events
-        yield from victims_of_attempts(cluster, events)
-        if cluster.state.is_observe_only and not self._is_snapshot:
-            yield from reported_victims(cluster, events, map(self._positions_of_preempting, job.periods))
+        victims = chain(victims_of_attempts(cluster, events), reported_victims(cluster, events, reports))
+        for position, victim in victims if job.periods else ():
+            job.period_at(position, self._time_of(position)).victims[victim] = None
 
-    def _positions_of_preempting(self, period: Period) -> range:
+    def positions_of_preempting(self, job: JobPeriods, times: LogTimes) -> list[range]:
+        """Return where another program may have reported that it preempted for the job."""
+        if not self.excerpt.cluster.state.is_observe_only or self._is_snapshot:
+            return []
+        return [self._positions_of_preempting(each, times) for each in job.periods]
+
+    def _positions_of_preempting(self, period: Period, times: LogTimes) -> range:
         """A job preempts while it waits, unless it is stuck. The reports can be a little early or late."""
         is_stuck = period.examination is not None and period.examination.outlook is Outlook.STUCK
         until = period.since
         if period.activity is PeriodActivity.WAITING and not is_stuck:
             until = self.excerpt.end_time if period.until is None else period.until
-        last = min(self._log.position_at(until + MAX_PAUSE_US), self.excerpt.last_position)
+        last = min(times.position_at(until + MAX_PAUSE_US), self.excerpt.last_position)
         return range(
-            max(self._log.position_at(period.since - MAX_PAUSE_US), last - MAX_FOLLOWED_EVENTS), last + 1
+            max(times.position_at(period.since - MAX_PAUSE_US), last - MAX_FOLLOWED_EVENTS), last + 1
         )
 
     def _own_events(self) -> list[OwnEvent]:
@@ -236,7 +246,7 @@ class JobOutline:
         return events[end].position if is_late else position
 
     def _wait_at(self, index: int) -> Wait | None:
-        """Return the part of a wait that the log covers; None if there is none, or the job started at once."""
+        """Return the part of a wait that the log covers; None if there is none, or it started at once."""
         period, excerpt = self._periods[index], self.excerpt
         until = excerpt.end_time if period.until is None else period.until
         following = self._periods[index + 1] if period.until is not None else None

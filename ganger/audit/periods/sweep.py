@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterator
 from typing import Final
 
+from ganger.audit.periods.log_times import LogTimes
 from ganger.audit.periods.occupancy import Occupancy
 from ganger.domain import events as ev
 from ganger.domain.kube.times import SECOND
@@ -27,6 +28,7 @@ class Sweep:
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
+        self.times = LogTimes(cluster.log)
         self.may_skip = True
         """Set it to False while a later call of `changes_of_stays` needs all events from here on."""
         self._loaded: tuple[State, Occupancy] | None = None

@@ -1,7 +1,9 @@
 """Finds the jobs that lost Pods to a job."""
 
 import re
+from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Sequence
+from operator import attrgetter
 from typing import Final
 
 from ganger.domain import events as ev
@@ -24,6 +26,9 @@ _PREEMPTIONS: Final = (StopCause.PREEMPTED_BY_SCHEDULER, StopCause.PREEMPTED_BY_
 _REPORTS: Final = (ev.VerdictObserved.__name__, ev.ObjectObserved.__name__)
 _PREEMPTION_WORD: Final = re.compile(rb"Preempt|Evict")
 _UID: Final = re.compile(rb'"uid":"([^"]+)"')
+_POSITION: Final = attrgetter("position")
+_MAX_JOINED_GAP: Final = 20
+"""Reading so many further events is cheaper than a further query."""
 
 
 def victims_of_attempts(cluster: Cluster, events: Iterable[StoredEvent]) -> Iterator[tuple[int, str]]:
@@ -41,14 +46,30 @@ def victims_of_attempts(cluster: Cluster, events: Iterable[StoredEvent]) -> Iter
             yield attempt.position, whole_job_of(cluster, f"{POD.name}/{pod}", attempt.position)
 
 
+class PreemptionReports:
+    """What other programs have reported on preemptions at some `positions`. The log has no index of that."""
+
+    def __init__(self, log: EventLog, positions: Iterable[range]) -> None:
+        self._events = list(_events_on_preemptions(log, _joined(positions)))
+
+    def within(self, positions: Iterable[range]) -> list[ev.Event]:
+        found: dict[int, ev.Event] = {}
+        for part in positions:
+            first, end = (bisect_left(self._events, each, key=_POSITION) for each in (part.start, part.stop))
+            found.update((each.position, each) for each in self._events[first:end])
+        return sorted(found.values(), key=_POSITION)
+
+
 def reported_victims(
-    cluster: Cluster, own: Sequence[StoredEvent], positions: Iterable[range]
+    cluster: Cluster, own: Sequence[StoredEvent], reports: Sequence[ev.Event]
 ) -> Iterator[tuple[int, str]]:
     """Yield the position of each report of another program that it preempted a job for the job of `own`.
 
-    The log has no index by preemptor, so all `positions` are read. A report may name no preemptor. It then
-    counts if one of the job's Pods was nominated to the victim's node at that time.
+    A report may name no preemptor. It then counts if one of the job's Pods was nominated to the victim's node
+    at that time.
     """
+    if not reports:
+        return
     events = decode_in_order(own)
     names = {uid.decode() for each in own for uid in _UID.findall(each.line)}
     names.update(subject for each in events for subject in ev.subjects_of_event(each.payload))
@@ -56,7 +77,7 @@ def reported_victims(
         (each.at, each.payload.node) for each in events if isinstance(each.payload, ev.PodNominated)
     ]
     stopped_at: dict[str, int] = {}
-    for event in _events_on_preemptions(cluster.log, positions):
+    for event in reports:
         for victim, _, sign in signs_in(event):
             if sign.cause not in _PREEMPTIONS or victim in names:
                 continue
@@ -71,6 +92,16 @@ def reported_victims(
             if job not in stopped_at or sign.at - stopped_at[job] > MAX_PAUSE_US:  # reports are repeated
                 stopped_at[job] = sign.at
                 yield event.position, job
+
+
+def _joined(positions: Iterable[range]) -> list[range]:
+    joined: list[range] = []
+    for part in sorted(filter(None, positions), key=attrgetter("start")):
+        if joined and part.start <= joined[-1].stop + _MAX_JOINED_GAP:
+            joined[-1] = range(joined[-1].start, max(joined[-1].stop, part.stop))
+        else:
+            joined.append(part)
+    return joined
 
 
 def _events_on_preemptions(log: EventLog, positions: Iterable[range]) -> Iterator[ev.Event]:

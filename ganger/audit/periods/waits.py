@@ -254,7 +254,7 @@ class _Follower:
             return turn
         position = self._listens_until
         if self._examined.position >= position:
-            position = max(self._log.position_at(self._end_of_pause()), self._examined.position) + 1
+            position = max(self._sweep.times.position_at(self._end_of_pause()), self._examined.position) + 1
         if position > self._wait.last:
             return turn
         unseen = Moment(position, self._time_of(position))
@@ -271,7 +271,7 @@ class _Follower:
         end = next((each for each in ends if each > self._examined.now), None)
         if end is None or end + BURST_US >= (self._wait.until if turn is None else turn.now):
             return None
-        position = min(max(self._log.position_at(end), self._examined.position), self._wait.last)
+        position = min(max(self._sweep.times.position_at(end), self._examined.position), self._wait.last)
         return _Appointment(position, Moment(position, end), end)
 
     def _appointment_for(self, turn: Moment) -> _Appointment | None:
@@ -281,9 +281,9 @@ class _Follower:
             self.parts[-1].doubt = Doubt.MANY_TURNS
             if paused + BURST_US >= wait.until:
                 return None
-            turn = Moment(min(max(self._log.position_at(paused), turn.position), wait.last), paused)
+            turn = Moment(min(max(self._sweep.times.position_at(paused), turn.position), wait.last), paused)
         settled = turn.now + BURST_US
-        end = min(max(self._log.position_at(settled), turn.position), wait.last)
+        end = min(max(self._sweep.times.position_at(settled), turn.position), wait.last)
         own = (each for each in wait.turns.events_in(turn.position - 1, end) if each.at >= settled - BURST_US)
         rejection = max((each.position for each in own if each.reasons is not None), default=None)
         if self._is_repair(turn, settled, is_rejected=rejection is not None):

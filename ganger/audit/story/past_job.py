@@ -100,17 +100,21 @@ class PastJob:
         followed = self.followed(life)
         return followed.job.life(followed.pods, self.stops_of(life).stops)
 
+    def life_as_seen(self, life: ObjectLife) -> JobLife:
+        """Return a life of which only the standings count. Only those of a service depend on its stops."""
+        followed = self.followed(life)
+        if any(each.is_service for each in followed.job.demands):
+            return self.job_life(life)
+        return followed.job.life(followed.pods)
+
     def periods_of(self, life: ObjectLife) -> JobPeriods:
         if life not in self._periods:
             job = self._periods[life] = periods_of_job(self.excerpt, life, self.job_life(life))
-            self.exclude_preemptors_from_overtakers(life, job)
+            for period in (each for each in job.periods if each.blockers.rivals.overtakers):
+                until = period.since + job.length(period)
+                earlier = (stop for stop in self.stops_of(life).stops if stop.at <= until)
+                period.blockers.rivals.exclude_from_overtakers(preemptors_in(earlier))
         return self._periods[life]
-
-    def exclude_preemptors_from_overtakers(self, life: ObjectLife, job: JobPeriods) -> None:
-        for period in (each for each in job.periods if each.blockers.rivals.overtakers):
-            until = period.since + job.length(period)
-            earlier = (stop for stop in self.stops_of(life).stops if stop.at <= until)
-            period.blockers.rivals.exclude_from_overtakers(preemptors_in(earlier))
 
     def stops_of(self, life: ObjectLife) -> JobStops:
         if life not in self._stops:
