@@ -8,6 +8,7 @@ from fastapi import Depends, FastAPI
 from ganger.api.access import AccessPolicy
 from ganger.api.auth import sign_in
 from ganger.api.auth.guard import AuthGuard
+from ganger.api.auth.rules import OPEN_PATHS
 from ganger.api.cluster_prefix import ClusterPrefixMiddleware
 from ganger.api.clusters import Clusters
 from ganger.api.compression import GzipMiddleware
@@ -18,6 +19,7 @@ from ganger.api.errors import add_error_handlers
 from ganger.api.kubernetes.fast_path import FastPath
 from ganger.api.kubernetes.object_schemas import object_schemas
 from ganger.api.pages import routes as pages
+from ganger.api.replies import JSON
 from ganger.api.response_schemas import response_schemas
 from ganger.api.routers import (
     attempts,
@@ -44,6 +46,7 @@ from ganger.api.routers import (
     whatif,
     why,
 )
+from ganger.api.schemas import Status, schema_ref
 from ganger.api.suggestions import add_wrong_path_handlers
 from ganger.api.tenants.answers import TenantFilter
 from ganger.api.url_parameters import reject_unknown_parameters
@@ -63,6 +66,12 @@ _TOKEN_SCHEME = {
     "description": "Needed if the server runs with `--auth`.",
 }
 
+_REFUSALS_OF_EVERY_ROUTE = {
+    "401": "The token is missing, unknown or expired",
+    "403": "Forbidden",
+    "503": "The store cannot be used, or the token and its rights cannot be checked",
+}
+
 
 class Application(FastAPI):
     """FastAPI, except that a wrong parameter is answered with 400, not 422."""
@@ -74,13 +83,24 @@ class Application(FastAPI):
             schemas = document["components"]["schemas"] = response_schemas() | object_schemas()
             document["components"]["securitySchemes"] = {"token": _TOKEN_SCHEME}
             document["security"] = [{"token": []}, {}]  # the empty alternative: a server without `--auth`
-            for operations in document["paths"].values():
+            for path, operations in document["paths"].items():
                 for operation in operations.values():
+                    _declare_access(path, operation)
                     for body in operation.get("requestBody", {}).get("content", {}).values():
                         schemas |= body["schema"].pop("$defs", {})
                     if "HTTPValidationError" in str(operation["responses"].get("422")):
                         del operation["responses"]["422"]
         return super().openapi()
+
+
+def _declare_access(path: str, operation: dict[str, Any]) -> None:
+    """Add the answers of the AuthGuard, which stands before every route whose path is not open."""
+    if path in OPEN_PATHS:
+        operation["security"] = []
+        return
+    for code, description in _REFUSALS_OF_EVERY_ROUTE.items():
+        refusal = {"description": description, "content": {JSON: {"schema": schema_ref(Status)}}}
+        operation["responses"].setdefault(code, refusal)
 
 
 def create_app(

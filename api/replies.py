@@ -38,6 +38,11 @@ def encode_log_item(event: StoredEvent) -> bytes:
 
 
 def encode_log_page(events: Sequence[StoredEvent], **more: Any) -> bytes:
+    """Encode events as a LogPage. Keyword arguments become its other fields."""
+    return encode_event_list(events, kind="LogPage", **more)
+
+
+def encode_event_list(events: Sequence[StoredEvent], **more: Any) -> bytes:
     """Encode events as a JSON object with `items`. Keyword arguments become extra fields."""
     fields = b"".join(b',"%b":%b' % (name.encode(), _encode(value)) for name, value in more.items())
     return b'{"items":[%b]%b}' % (b",".join(map(encode_log_item, events)), fields)

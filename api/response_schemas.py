@@ -58,6 +58,7 @@ from ganger.why.waiting.overview_items import UnstartedJobs
 EVENT: Final = Envelope.__name__
 """The name of the union of all events."""
 
+_TAG: Final = {"type": "string", "description": "The name of this schema."}
 _SHARED: Final = "EnvelopeFields"
 _HIDDEN: Final = "HiddenPayload"
 _HIDDEN_SCHEMA: Final = {
@@ -137,6 +138,8 @@ def described_schemas(roots: Sequence[type]) -> dict[str, Schema]:
         if isinstance(part, EnumType):
             schema["description"] += _describe_enum_values(part.cls, texts)
             continue
+        if part.tag_field is not None:
+            schema["properties"][part.tag_field] |= _TAG
         for field in part.fields:
             if field.name in texts:
                 schema["properties"][field.encode_name]["description"] = texts[field.name]

@@ -177,9 +177,17 @@ class Configuration(AnswerBody):
 
 
 def schema_ref(answer: type | UnionType | str) -> dict[str, Any]:
-    """Return a `$ref` to the schema of a class or with a name; for a union, an `anyOf` of them."""
+    """Return a `$ref` to the schema of a class or with a name; for a union, a `oneOf` of them.
+
+    The structs of a union must have the tag `kind`, by which a client tells them apart.
+    """
     if isinstance(answer, UnionType):
-        return {"anyOf": [schema_ref(each) for each in get_args(answer)]}
+        members = get_args(answer)
+        mapping = {each.__struct_config__.tag: schema_ref(each)["$ref"] for each in members}
+        return {
+            "oneOf": [schema_ref(each) for each in members],
+            "discriminator": {"propertyName": "kind", "mapping": mapping},
+        }
     return {"$ref": REFERENCE.format(name=answer if isinstance(answer, str) else answer.__name__)}
 
 

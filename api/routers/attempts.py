@@ -12,7 +12,7 @@ from pydantic import Field
 from ganger.advising.logged_advice import ADVISED
 from ganger.api.concurrency_limits import LogScanRoute
 from ganger.api.errors import bad_value_error
-from ganger.api.replies import encode_log_item, encode_log_page, raw_json_reply
+from ganger.api.replies import encode_event_list, encode_log_item, raw_json_reply
 from ganger.api.schemas import AttemptPage, AttemptRecord, openapi_responses
 from ganger.api.selection_query import SelectionQuery
 from ganger.api.served_cluster import ExistingCluster
@@ -80,7 +80,7 @@ def attempts(request: Request, served: ExistingCluster, query: Annotated[Attempt
     more = len(page) == query.limit and next(found, None) is not None
     period = parse_period(served.cluster, EventSelection(since=query.since, until=query.until))
     require_unpruned(served.cluster.log, query.after, period_after=period.after)
-    return raw_json_reply(encode_log_page(page, next=page[-1].position if more else None))
+    return raw_json_reply(encode_event_list(page, next=page[-1].position if more else None))
 
 
 @router.get(

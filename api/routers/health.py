@@ -1,6 +1,7 @@
 """The routes of probes, by GET or HEAD, and the metrics."""
 
 from collections.abc import Sequence
+from typing import Final
 
 from fastapi import APIRouter, Request
 from fastapi.responses import PlainTextResponse, Response
@@ -15,9 +16,11 @@ from ganger.worker.pool import describe_worker
 
 router = APIRouter(tags=["health"])
 
+_FAILED: Final = {"description": "The errors", "content": {"text/plain": {"schema": {"type": "string"}}}}
+
 
 @router.head("/livez", include_in_schema=False)
-@router.get("/livez", summary="Liveness", response_class=PlainTextResponse)
+@router.get("/livez", summary="Liveness", response_class=PlainTextResponse, responses={500: _FAILED})
 async def livez(request: Request, clusters: AllClusters) -> Response:
     """`ok`, or 500 and what needs a restart: a worker has ended, or the store was upgraded."""
     failed = _ended_worker_errors(clusters)
@@ -28,8 +31,13 @@ async def livez(request: Request, clusters: AllClusters) -> Response:
 
 @router.head("/readyz", include_in_schema=False)
 @router.head("/healthz", include_in_schema=False)
-@router.get("/readyz", summary="Readiness", response_class=PlainTextResponse)
-@router.get("/healthz", summary="Readiness, the same as /readyz", response_class=PlainTextResponse)
+@router.get("/readyz", summary="Readiness", response_class=PlainTextResponse, responses={503: _FAILED})
+@router.get(
+    "/healthz",
+    summary="Readiness, the same as /readyz",
+    response_class=PlainTextResponse,
+    responses={503: _FAILED},
+)
 async def readyz(request: Request, clusters: AllClusters) -> Response:
     """`ok`, or 503 and the errors: of the store, of logs that refuse writes, and of stopped workers."""
     failed = _ended_worker_errors(clusters)

@@ -110,7 +110,7 @@ class Rejection(msgspec.Struct, frozen=True, kw_only=True):
         return "" if self.fitted is None else f"{self.fitted} of {self.members or self.minimum}"
 
 
-class RejectionPage(msgspec.Struct, frozen=True, kw_only=True):
+class RejectionPage(msgspec.Struct, frozen=True, kw_only=True, tag=True, tag_field="kind"):
     """A page of rejections."""
 
     items: tuple[Rejection, ...]
@@ -140,7 +140,7 @@ class RejectionCount(msgspec.Struct, frozen=True, kw_only=True):
     """The first rejection of the job that has the most rejections. Only for a cause."""
 
 
-class RejectionCounts(msgspec.Struct, frozen=True, kw_only=True):
+class RejectionCounts(msgspec.Struct, frozen=True, kw_only=True, tag=True, tag_field="kind"):
     """Rejections, counted by cause, reason, stage, namespace, job or gang."""
 
     by: str

@@ -86,7 +86,7 @@ class HistoryEntry(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
         return f"{self.summary} (by {self.writer})" if self.writer else self.summary
 
 
-class EntryPage(msgspec.Struct, frozen=True, kw_only=True):
+class EntryPage(msgspec.Struct, frozen=True, kw_only=True, tag=True, tag_field="kind"):
     """A page of a history in words, as `ganger history` prints it."""
 
     items: tuple[HistoryEntry, ...]

@@ -42,7 +42,7 @@ class LogItem(msgspec.Struct, frozen=True):
     """The event."""
 
 
-class LogPage(msgspec.Struct, frozen=True):
+class LogPage(msgspec.Struct, frozen=True, tag=True, tag_field="kind"):
     """A page of events."""
 
     items: list[LogItem]

@@ -114,7 +114,7 @@ def test_log_entry_route_returns_one_event_with_position_and_time(rejected: Api)
 
 def test_empty_log_has_genesis_head_no_events_and_no_pods(api: Api) -> None:
     assert api.get(f"{GANGER_V1}/log/head") == {"position": 0, "hash": GENESIS.hex(), "time": None}
-    assert api.get(f"{GANGER_V1}/log") == {"items": [], "next": None}
+    assert api.get(f"{GANGER_V1}/log") == {"kind": "LogPage", "items": [], "next": None}
     assert api.get(f"{GANGER_V1}/state")["objects"]["pods"] == []
 
 
@@ -192,6 +192,7 @@ def test_why_route_accepts_kubectl_aliases_of_a_kind(rejected: Api, kind: str) -
 def test_why_answers_for_a_past_position_and_adds_detail_per_level(rejected: Api) -> None:
     assert rejected.get(f"{GANG}/why?at=3")["verdict"] == "Gated"
     brief = rejected.get(f"{GANG}/why?level=0")
+    assert brief.pop("kind") == "Brief"
     assert brief == {name: rejected.get(f"{GANG}/why")[name] for name in brief}
     assert list(brief) == "headline object at verdict summary note job started outlook findings".split()
     usual, alike, full = (rejected.get(f"{GANG}/why?level={level}") for level in (1, 2, 3))

@@ -175,6 +175,63 @@ def test_gpu_policy_config_response_validates_against_the_schema(api: Api, docum
     assert _schema_errors(document, "Configuration", sent) == []
 
 
+# Unions and errors
+
+_OF_UNIONS = {
+    f"{GANGER_V1}/namespaces/{{namespace}}/{{kind}}/{{name}}/history": {
+        f"{TRAIN}/history?{view}{types}": name
+        for view, name in (("", "LogPage"), ("view=story&", "StoryPage"), ("view=entries&", "EntryPage"))
+        for types in ("", "type=PodEvicted")
+    },
+    f"{GANGER_V1}/namespaces/{{namespace}}/{{kind}}/{{name}}/why": {
+        f"{TRAIN}/why?level=0": "Brief",
+        f"{TRAIN}/why?level=1": "Explanation",
+    },
+    f"{GANGER_V1}/rejections": {
+        f"{GANGER_V1}/rejections?namespace={namespace}{by}": name
+        for by, name in (("", "RejectionPage"), ("&by=gang", "RejectionCounts"))
+        for namespace in ("default", "empty")
+    },
+}
+
+
+@pytest.mark.slow
+def test_each_answer_of_a_union_is_valid_only_as_the_schema_that_it_names(api: Api, document: Json) -> None:
+    _refuse_train(api)
+    for route, answers in _OF_UNIONS.items():
+        union = document["paths"][route]["get"]["responses"]["200"]["content"]["application/json"]["schema"]
+        members = [each["$ref"].rpartition("/")[2] for each in union["oneOf"]]
+        for path, name in answers.items():
+            answer = api.get(path)
+            assert [each for each in members if not _schema_errors(document, each, answer)] == [name], path
+            tag = answer[union["discriminator"]["propertyName"]]
+            assert union["discriminator"]["mapping"][tag] == f"#/components/schemas/{name}"
+
+
+def test_every_union_of_objects_has_a_discriminator(document: Json) -> None:
+    """A hidden payload needs none: it has no field, and the other member of its union requires one."""
+    for schema in _objects_in(document):
+        members = [*schema.get("anyOf", ()), *schema.get("oneOf", ())]
+        named = [each["$ref"] for each in members if "$ref" in each and "HiddenPayload" not in each["$ref"]]
+        if len(named) > 1:
+            assert list(schema["discriminator"]["mapping"].values()) == named
+
+
+@pytest.mark.slow
+def test_every_route_declares_401_and_503_if_it_needs_a_token(
+    api: Api, document: Json, tmp_path: Path
+) -> None:
+    require_tokens(api, tmp_path, root={"namespaces": ["*"]})
+    for path, operations in document["paths"].items():
+        for method, operation in operations.items():
+            reply = api.client.request(method, re.sub(r"{\w+}", "a", path))
+            is_guarded = reply.status_code == 401
+            assert is_guarded == ("401" in operation["responses"]), path
+            assert "503" in operation["responses"] or not is_guarded, path
+    assert _schema_errors(document, "Status", api.client.get(TRAIN + "/history").json()) == []
+    assert "503" in document["paths"]["/readyz"]["get"]["responses"]
+
+
 # Objects
 
 

@@ -98,6 +98,7 @@ def test_why_json_at_level_0_is_a_subset_of_the_default_level(
     assert brief["object"] == {"kind": "PodGroup", "namespace": "default", "name": "big", "uid": "uid-6"}
     assert brief["at"] == {"position": int(memory_cluster.position), "time": "2026-01-01T00:01:00.000000Z"}
     (short,), (long,) = brief.pop("findings"), whole.pop("findings")
+    assert (brief.pop("kind"), whole["kind"]) == ("Brief", "Explanation")
     assert whole | brief == whole
     assert short["summary"] == long["summary"]
     # Level 0 names the job in the way, and the default level also says how much it uses.

@@ -659,7 +659,7 @@ def test_level_0_trims_explanation_and_level_4_is_rejected() -> None:
     told = analysis_of(refused(), GROUP)
     assert explanation_at_level(told, 1) is told
     brief = {"headline", "object", "at", "verdict", "summary", "note", "job", "started", "findings"}
-    assert set(msgspec.to_builtins(explanation_at_level(told, 0))) == brief
+    assert set(msgspec.to_builtins(explanation_at_level(told, 0))) == {"kind", *brief}
     with pytest.raises(ValueError, match="level: Invalid value: 4"):
         explanation_at_level(told, 4)
 

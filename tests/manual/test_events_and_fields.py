@@ -142,7 +142,9 @@ def test_table_of_routes_is_current(openapi, golden_page):
             ", ".join(
                 f"`{each['name']}`" for each in operation.get("parameters", ()) if each["in"] == "query"
             ),
-            " or ".join(link(name, "fields.md") for name in names_in(operation["responses"]["200"]))
+            " or ".join(
+                link(name, "fields.md") for name in dict.fromkeys(names_in(operation["responses"]["200"]))
+            )
             or "[a log file](log-format.md#the-file)",
         ]
         for route, operation in own_routes(openapi)

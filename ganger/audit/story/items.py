@@ -88,7 +88,7 @@ class StoryItem(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
         return list(map(StoryLine, self.kinds, self.facts))
 
 
-class StoryPage(msgspec.Struct, frozen=True, kw_only=True):
+class StoryPage(msgspec.Struct, frozen=True, kw_only=True, tag=True, tag_field="kind"):
     """A page of a story."""
 
     summary: str | None = None

@@ -40,7 +40,7 @@ from ganger.sources.api_server.proxies import proxy_for
 from ganger.sources.http_client.transport import NoAnswer, NoRoute, Transport, read_body, stream_body
 from ganger.sources.http_client.urls import is_loopback_host, parse_url
 from ganger.whatif.answer import WhatIf
-from ganger.why.answer.explanation import Explanation
+from ganger.why.answer.explanation import Brief, Explanation
 from ganger.why.waiting.overview_items import UnstartedJobs
 
 TIMEOUT_S = 60
@@ -208,7 +208,8 @@ class Client:
         """
         path = f"{_ganger_api_path(kind, namespace, name)}/why"
         seconds = None if deadline is None else f"{deadline:g}"
-        return self.read(path, Explanation, at=at, level=str(level), deadline=seconds)
+        answer = self.read(path, Explanation if level else Brief, at=at, level=str(level), deadline=seconds)
+        return Explanation(**msgspec.structs.asdict(answer))
 
     def overview(self, namespace: str | None, *, at: str | None) -> UnstartedJobs:
         """The jobs that have not started, in `namespace` or in all. Raises FromServer."""

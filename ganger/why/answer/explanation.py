@@ -198,7 +198,7 @@ class AppliedRules(ExplanationPart, frozen=True, kw_only=True):
         )
 
 
-class Brief(ExplanationPart, frozen=True, kw_only=True):
+class Brief(ExplanationPart, frozen=True, kw_only=True, tag=True, tag_field="kind"):
     """The short answer, that of level 0."""
 
     headline: str
