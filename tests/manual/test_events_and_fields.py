@@ -95,7 +95,7 @@ def struct_text(name, schemas, section):
     if "enum" in schema:
         return f"{text}\n\nAll values: {type_of(schema)}.\n"
     if base := BASES.get(name):
-        own = field_table(schema, without=schemas[base]["properties"])
+        own = field_table(schema, without=schemas[base]["properties"].keys() - {"kind"})
         return f"{text}\nIt has all fields of {link(base)}, and these:\n\n{own}"
     return f"{text}\n\n{field_table(schema)}"
 
