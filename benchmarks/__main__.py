@@ -23,6 +23,7 @@ MODULES = {
     "changes_of_day": ("P204", "P205"),
     "rejections": ("P150", "P151", "P152"),
     "rejection_causes": ("P220", "P221"),
+    "periods": ("P290", "P291"),
     "steps": ("P210", "P211", "P212"),
     "tenants": ("P196", "P197"),
     "old_log": ("P180",),

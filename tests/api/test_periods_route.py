@@ -3,9 +3,11 @@
 import threading
 
 import pytest
+from msgspec.structs import replace
 
 import ganger
 from ganger.audit.all_periods import entries, shared_list
+from ganger.audit.all_periods.pages import FORBIDDEN_NOTE, PeriodFilter, list_periods
 from ganger.domain.kube.times import rfc3339
 from ganger.exporting.retention import prune
 from support.objects.build import composite, group, node, pod
@@ -209,6 +211,20 @@ def test_tenant_gets_own_jobs_without_hidden_names(api, live, read, tmp_path):
     assert "theirs" not in str(page)
     assert read(f"cursor={page['cursor']}", **bearer("ada"))["items"] == []
     assert api.client.get(f"{PERIODS}?namespace=theirs", headers=bearer("ada")).status_code == 403
+
+
+def test_reader_who_may_not_ask_why_gets_no_cause(live):
+    live.apply(job("a"), job("b")).wait(60).apply(job("c")).wait(60)
+    shared = shared_list.SharedPeriodList(live.cluster)
+
+    allowed, forbidden = (
+        list_periods(shared, PeriodFilter(may_ask_why=may)).page for may in (lambda _: True, lambda _: False)
+    )
+
+    wait = allowed.items[-1].period
+    assert (wait.cause.code, len(wait.blockers)) == ("scheduling.resources", 2)
+    assert forbidden.items[-1].period == replace(wait, cause=None, blockers=())
+    assert (allowed.notes, forbidden.notes) == ((), (FORBIDDEN_NOTE,))
 
 
 def test_pruned_log_lists_what_was_under_way_and_refuses_an_older_place(api, live, read):

@@ -5,6 +5,7 @@ from random import Random
 
 import pytest
 
+import ganger
 from ganger.audit.all_periods import pages
 from ganger.audit.all_periods.pages import (
     BEGINNING,
@@ -17,7 +18,10 @@ from ganger.audit.all_periods.shared_list import SharedPeriodList
 from ganger.audit.story.story import build_story_page
 from ganger.domain import events as ev
 from ganger.domain.kube.phrase import Ref
+from ganger.domain.kube.times import LATEST
 from ganger.history.excerpt import Excerpt
+from ganger.history.times.moments import Moment
+from support.paths import DATA
 from support.running.whole_node_jobs import Recorded, Scheduled, play
 from support.stores.empty_store import open_new_store
 from support.suite.rounds import rounds
@@ -92,3 +96,20 @@ def test_joined_pages_equal_the_lives(tmp_path, monkeypatch, kind, policy, seed)
             has_ended = life.state not in ("waiting", "running")
             assert [each.period for each in own] == [*life.periods, *[None] * has_ended]
             assert own[-1].state == life.state
+
+
+@pytest.mark.parametrize("name", ["late", "gap"])
+def test_new_list_goes_on_from_any_place_of_a_real_record(name):
+    with ganger.open(DATA / f"lives/{name}.jsonl.zst") as opened:
+        whole = opened.periods().items
+        stories = {job: opened.story(job).life for job in sorted({each.job for each in whole})[::4]}
+        with opened._locked_backend() as questions:
+            shared = SharedPeriodList(questions.cluster, is_complete=True)
+            after = whole[len(whole) * 2 // 3].position
+            rest = list_periods(shared, PeriodFilter(), Moment(after, LATEST)).page.items
+
+    assert rest == tuple(each for each in whole if each.position > after)
+    for job, life in stories.items():
+        own = [each for each in whole if each.job == job]
+        assert tuple(each.period for each in own if each.period and each.uid == own[-1].uid) == life.periods
+        assert own[-1].state == life.state

@@ -15,7 +15,6 @@ from urllib.parse import SplitResult, quote, urlencode
 import msgspec
 from urllib3 import BaseHTTPResponse
 
-from ganger.audit.all_periods.items import PeriodItem, PeriodPage
 from ganger.audit.rejection_items import Rejection, RejectionCounts, RejectionPage
 from ganger.audit.rejections import LONGEST_SERVER_DEADLINE_S
 from ganger.changes.items import Changes, SearchProgress
@@ -47,7 +46,6 @@ TIMEOUT_S = 60
 RETRY_BUDGET_S = 60
 """Seconds for which requests are repeated while a server is busy."""
 REJECTIONS_PER_PAGE = 1000
-PERIODS_PER_PAGE = 1000
 
 _PROGRESS_INTERVAL_S = 2
 _API_PREFIX = "/ganger/v1"
@@ -310,19 +308,6 @@ class Client:
             if page.next is None or len(items) == limit:
                 return RejectionPage(items=tuple(items), next=page.next, notes=tuple(notes))
             parameters[cursor] = str(page.next)
-
-    def periods(self, query: Query) -> PeriodPage:
-        """Fetch the periods of all jobs, page by page."""
-        parameters = {**query, "limit": str(PERIODS_PER_PAGE)}
-        items: list[PeriodItem] = []
-        notes: dict[str, None] = {}
-        while True:
-            page = self.request("GET", f"{_API_PREFIX}/periods", PeriodPage, parameters)
-            notes |= dict.fromkeys(page.notes)
-            items += page.items
-            if page.next is None:
-                return PeriodPage(items=tuple(items), next=None, notes=tuple(notes))
-            parameters["after"] = str(page.next)
 
     def rejection_counts(
         self, query: Query, deadline: float, *, by: str, limit: int | None

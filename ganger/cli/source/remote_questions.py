@@ -3,7 +3,6 @@
 import math
 from typing import TYPE_CHECKING
 
-from ganger.audit.all_periods.items import PeriodPage
 from ganger.audit.rejection_items import RejectionCounts, RejectionPage
 from ganger.audit.rejections import Paging, RejectionFilter
 from ganger.audit.story.items import StoryPage
@@ -23,7 +22,6 @@ from ganger.whatif.skipped_creators import with_doubts_from_skipped
 from ganger.why.answer.explanation import Explanation
 
 if TYPE_CHECKING:
-    from ganger.audit.all_periods.pages import PeriodFilter
     from ganger.questions.requested_changes import WhatIfOptions
 
 
@@ -107,16 +105,6 @@ class RemoteQuestions:
                 query, seconds, newest_first=paging.newest_first, limit=paging.limit
             )
         return self._client.rejection_counts(query, seconds, by=by, limit=paging.limit)
-
-    def periods(self, wanted: "PeriodFilter") -> PeriodPage:
-        return self._client.periods(
-            {
-                "since": wanted.since,
-                "until": wanted.until,
-                "namespace": wanted.namespace,
-                "labelSelector": wanted.label_selector,
-            }
-        )
 
     def whatif(self, asked: "WhatIfOptions") -> WhatIf:
         changes = asked.changes.with_resolved_deletions(
