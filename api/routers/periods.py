@@ -12,6 +12,7 @@ from starlette.concurrency import run_in_threadpool
 
 from ganger.api.access import user_access_of
 from ganger.api.concurrency_limits import concurrency_limits_of
+from ganger.api.errors import bad_value_error
 from ganger.api.log_stream import MEDIA_TYPE, PAGE, event_stream_reply
 from ganger.api.period_stream import open_period_stream
 from ganger.api.replies import JSON, json_reply
@@ -21,7 +22,7 @@ from ganger.api.schemas import openapi_responses
 from ganger.api.served_cluster import ExistingCluster, ServedCluster
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.thread_throttle import ThreadThrottle
-from ganger.api.url_parameters import bad_value_error, check_not_future
+from ganger.api.url_parameters import check_not_future
 from ganger.audit.all_periods.items import PeriodPage
 from ganger.audit.all_periods.pages import (
     PageAndPlace,

@@ -150,6 +150,15 @@ def test_paging_examines_each_job_once(live, read, examined):
     assert sorted(examined) == [f"j{number}" for number in range(6)]
 
 
+def test_wait_is_not_examined_again_while_nothing_happens(live, read, examined):
+    live.apply(group("g", 3), *(job(f"g-{each}", group="g") for each in range(3)))
+    page = read()
+    for _ in range(3):
+        page = read(f"cursor={page['cursor']}")
+
+    assert examined == ["g"]
+
+
 def test_new_server_examines_only_the_jobs_that_can_have_an_item(sqlite_store, live, read, examined):
     live.apply(job("done", 50, node="n1"), job("long", node="n2"), group("short", 2)).wait(600)
     cursor = read()["cursor"]

@@ -45,6 +45,11 @@ class _Examined(NamedTuple):
     frontier: _Frontier
     entries: list[Entry]
 
+    @property
+    def may_change_with_time(self) -> bool:
+        lasting = (each.period for each in self.entries if each.period and each.period.until is None)
+        return any(each.examination is not None and each.examination.may_pass for each in lasting)
+
 
 class SharedPeriodList:
     """The periods of all jobs of a cluster. If its log `is_complete`, no event follows, and all is final."""
@@ -114,7 +119,8 @@ class SharedPeriodList:
         known = self._examined.get(name)
         if known is None:
             return True
-        has_changed = name.touched > known.frontier.head or name in roster.restless
+        is_quiet = known.frontier.final.position == self._frontier.head and not known.may_change_with_time
+        has_changed = name.touched > known.frontier.head or (name in roster.restless and not is_quiet)
         if known.frontier == self._frontier or not has_changed:
             return False
         return known.frontier.final < last or any(after < each.place <= last for each in known.entries)
