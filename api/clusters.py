@@ -11,6 +11,7 @@ from fastapi import Depends, Request
 
 from ganger.api.errors import bad_value_error
 from ganger.api.monitoring.metrics import DamageMetrics, Metrics
+from ganger.api.period_stream import PeriodStreams
 from ganger.api.served_cluster import ClusterOpener, ServedCluster, serve_cluster
 from ganger.api.shared_results import SharedResults
 from ganger.api.shared_searches import SharedSearches
@@ -193,8 +194,8 @@ class Clusters(ClusterOpener):
         """Build a ServedCluster with empty caches."""
         help_cache = HelpCache(cluster)
         periods = SharedPeriodList(cluster, is_complete=cluster is self._saved)
-        tool_caches = (help_cache, RemedySimulator(help_cache), ExaminationCache(), PastHarm(), periods)
-        return serve_cluster(cluster, requests, tool_caches)
+        tool_caches = (help_cache, RemedySimulator(help_cache), ExaminationCache(), PastHarm())
+        return serve_cluster(cluster, requests, (*tool_caches, periods, PeriodStreams(cluster.log)))
 
     def _raise_if_closed(self, _position: int) -> None:
         """Raise StoreUnavailable if the server is shutting down, to abort the fold of a long log."""

@@ -39,8 +39,6 @@ class ServedCluster:
     tool_caches: Mapping[type, object]
     """The caches of `why` and the other tools, by their class."""
     lists: ListCache = field(default_factory=ListCache)
-    period_followers: asyncio.Lock = field(default_factory=asyncio.Lock)
-    """Streams of periods read in turn, so that any number of them take only one thread."""
     user: str | None = None
 
     def tool_cache(self, cls: type[_Cache]) -> _Cache:

@@ -14,7 +14,7 @@ from ganger.api.access import user_access_of
 from ganger.api.concurrency_limits import concurrency_limits_of
 from ganger.api.errors import bad_value_error
 from ganger.api.log_stream import MEDIA_TYPE, PAGE, event_stream_reply
-from ganger.api.period_stream import open_period_stream
+from ganger.api.period_stream import Follower, PeriodStreams
 from ganger.api.replies import JSON, json_reply
 from ganger.api.routers.log import LastEventId
 from ganger.api.routers.rejections import make_why_predicate
@@ -111,7 +111,9 @@ async def periods(
     if MEDIA_TYPE in accept:
         first = await run_in_threadpool(_query_of_stream, served.cluster, query, last_event_id)
         read = partial(_read_page_of_stream, request, served, first)
-        return event_stream_reply(await open_period_stream(served, read))
+        follower = Follower(first.model_dump_json(exclude={"cursor"}), user_access_of(request), read)
+        streams = served.tool_cache(PeriodStreams)
+        return event_stream_reply(await streams.open(follower, served.tail, first.cursor or None))
     delay = 0 if query.cursor else await run_in_threadpool(_seconds_until_final, served.cluster, query)
     final_at = asyncio.get_running_loop().time() + delay
     page = await _read_page_in_slot(request, served, query)
@@ -131,7 +133,7 @@ def read_periods(
 
 
 def _query_of_stream(cluster: Cluster, query: PeriodQuery, last_event_id: str | None) -> PeriodQuery:
-    """Return the query for a stream's first page. Raises BadRequest or Expired.
+    """Return the query for a stream's first page. Raises BadRequest or Expired for a wrong start.
 
     An age in `since` counts from the first connection. If it moved with the clock, it would skip items.
     """
@@ -139,8 +141,10 @@ def _query_of_stream(cluster: Cluster, query: PeriodQuery, last_event_id: str | 
         raise bad_value_error("until", query.until, "cannot be used with a stream, which has no end")
     changes: dict[str, object] = {"limit": PAGE}
     if last_event_id:
-        place_of_cursor(cluster.log, last_event_id, "Last-Event-ID")  # so that an error names the header
+        place_of_cursor(cluster.log, last_event_id, "Last-Event-ID")
         changes |= {"cursor": last_event_id, "after": 0}
+    else:
+        query.start(cluster)
     if query.since and is_relative_time(query.since):
         since = rfc3339_micro(parse_time_field(cluster, "since", query.since))
         changes["since"] = None if last_event_id else since

@@ -1,10 +1,15 @@
 """The stream of the periods sends the items of the pages, and goes on from each of its ids."""
 
+import asyncio
 import json
+from types import SimpleNamespace
 
 import pytest
 
 from ganger.api import period_stream
+from ganger.api.access import PathRight, UserAccess
+from ganger.api.period_stream import Follower, PeriodStreams
+from ganger.audit.all_periods.items import PeriodPage
 from ganger.domain.errors import Expired
 from ganger.domain.kube.times import SECOND
 from ganger.exporting.retention import prune
@@ -40,22 +45,23 @@ def jobs(api):
 @pytest.fixture
 def follow(api, monkeypatch):
     """Return the events of a stream. Each of `steps` is done when the stream has nothing more to send."""
-    read_in_turn = period_stream._read_in_turn
+    read_in_turn = PeriodStreams._read_in_turn
     monkeypatch.setattr(period_stream, "POLL_S", 0)
     monkeypatch.setattr("ganger.api.routers.periods.PAGE", 2)
 
     def follow(query="", *steps, **headers):
-        left = list(steps)
+        left, cursors = list(steps), []
 
-        async def read_and_step(served, read, cursor):
-            frames = await read_in_turn(served, read, cursor)
-            if cursor is not None and not frames.text:
+        async def read_and_step(streams, follower, cursor):
+            frames = await read_in_turn(streams, follower, cursor)
+            cursors.append(cursor)
+            if len(cursors) > 1 and not frames.text:
                 if not left:
                     raise Expired("the test client returns only a stream that has ended")
                 left.pop(0)()
             return frames
 
-        monkeypatch.setattr(period_stream, "_read_in_turn", read_and_step)
+        monkeypatch.setattr(PeriodStreams, "_read_in_turn", read_and_step)
         reply = api.client.get(f"{ROUTE}?{query}", headers=STREAM | headers)
         assert reply.status_code == 200, reply.text
         blocks = (block.splitlines() for block in reply.text.split("\n\n"))
@@ -114,6 +120,26 @@ def test_tenant_gets_what_its_pages_have(api, follow, tmp_path):
     events = follow(**bearer("ada"))
     assert items_of(events) == api.get(ROUTE, **bearer("ada"))["items"] != []
     assert "secret" not in str(events)
+
+
+def test_streams_share_a_page_only_for_the_same_query_user_and_rights(api, monkeypatch):
+    monkeypatch.setattr(period_stream, "POLL_S", 3600)
+    streams, why, readers = api.served.tool_cache(PeriodStreams), PathRight("get", "/ganger/v1/why"), []
+
+    def open_stream(query, user, *, may_ask_why):
+        access = UserAccess(SimpleNamespace(user=user, has_right=lambda right: right != why or may_ask_why))
+
+        def read(_cursor):
+            readers.append((query, user, access.has_right(why)))
+            return PeriodPage(items=(), next=None, notes=(), cursor="end")
+
+        asyncio.run(streams.open(Follower(query, access, read), api.served.tail, None))
+
+    distinct = [("a", "ada", True), ("b", "ada", True), ("a", "bob", True), ("a", "ada", False)]
+    for query, user, may_ask_why in distinct:
+        for _ in range(2):
+            open_stream(query, user, may_ask_why=may_ask_why)
+    assert readers == distinct
 
 
 def test_prune_past_a_follower_ends_its_stream_and_its_cursor(api, follow):
