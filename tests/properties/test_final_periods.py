@@ -6,7 +6,6 @@ from random import Random
 
 import pytest
 
-import ganger
 from ganger.audit.periods import waits
 from ganger.audit.periods.finality import LOOK_AHEAD_US, final_moment
 from ganger.audit.periods.periods import JobOutline, periods_of_jobs
@@ -18,10 +17,10 @@ from ganger.history.change_ranges import ChangeRanges
 from ganger.history.excerpt import Excerpt, ExcerptBound
 from ganger.history.times.moments import Moment
 from ganger.interpreting.workloads.undeclared_kinds import is_job_kind
-from ganger.worker.cluster import Cluster
 from support.objects.build import group, node, pod
 from support.paths import DATA
 from support.running.live_cluster import Live
+from support.running.observed import observed, read_changes
 from support.stores.empty_store import open_new_store
 from support.suite.rounds import rounds
 
@@ -135,14 +134,8 @@ def jobs_in(events):
 
 
 @pytest.mark.parametrize("file", RECORDS[:: rounds(8, ci=4, full=1)])
-def test_final_periods_of_a_record_stay(file):
-    with ganger.open(DATA / "recordings" / file) as opened:
-        parts = (
-            each
-            for part in (opened, *vars(opened).values())
-            for each in getattr(part, "__dict__", {}).values()
-        )
-        cluster = next(each for each in parts if isinstance(each, Cluster))
+def test_final_periods_of_a_record_stay(tmp_path, file):
+    with observed(tmp_path, read_changes(DATA / "recordings" / file)) as cluster:
         events = list(cluster.read_all_events())
         subjects, times = sorted(set(jobs_in(events))), sorted({each.at for each in events})
         end = times[-1] + 100 * SECOND

@@ -253,7 +253,9 @@ class JobOutline:
         ends_in_run = following is not None and following.activity is PeriodActivity.RUNNING
         first, last = max(period.position, self._start), excerpt.last_position
         end = last + 1 if following is None else following.position
-        rejected = [each.position for each in self._turns.events_in(first - 1, end - 1) if each.reasons]
+        rejected = [
+            each.position for each in self._turns.events_in(first - 1, end - 1) if each.reasons is not None
+        ]
         if ends_in_run and until - period.since < MAX_PAUSE_US and not rejected:
             return None
         if self._is_snapshot:

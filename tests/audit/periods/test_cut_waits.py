@@ -3,6 +3,8 @@
 import pytest
 
 import ganger
+from ganger.audit.all_periods.pages import PeriodFilter, list_periods
+from ganger.audit.all_periods.shared_list import SharedPeriodList
 from ganger.audit.periods import waits
 from ganger.audit.periods.periods import JobOutline, periods_of_jobs
 from ganger.audit.periods.wording import render_life
@@ -289,3 +291,47 @@ def test_rejection_does_not_count_in_a_period_that_time_alone_begins_after_it(sq
 
     assert [each.position for each in first.rejections] == [second.position]
     assert not second.rejections
+
+
+def listed(live):
+    page = list_periods(SharedPeriodList(live.cluster, is_complete=True), PeriodFilter()).page
+    return [
+        (each.position, each.time, each.state, each.period and each.period.activity) for each in page.items
+    ]
+
+
+def test_ending_stays_in_the_list_if_the_gang_gets_a_second_round(live):
+    live.apply(*gang("g", 1, seconds=60)).wait(600)
+    sent = listed(live)
+    live.apply(job("again", 60, group="g")).wait(600)
+
+    whole = listed(live)
+
+    assert whole[:2] == sent
+    assert [each[2:] for each in whole] == [("running", "running"), ("succeeded", None)] * 2
+
+
+def test_slow_teardown_is_a_wait_in_the_periods_but_not_in_the_text(live):
+    live.apply(*gang("g", 1)).wait(600)
+    live.delete("Pod/default/g-0", grace=0).wait(60)
+    sent = listed(live)
+    live.delete("PodGroup/default/g").wait(60)
+
+    story = build_story_page(Excerpt(live.cluster, Ref.parse("PodGroup/default/g")))
+
+    assert listed(live)[:-1] == sent
+    assert [each.activity for each in story.life.periods] == ["running", "waiting"]
+    assert not [each.text for each in story.items if "waited" in each.text]
+
+
+def test_prompt_start_is_not_examined(sqlite_store, examined):
+    record = Advising(sqlite_store, node("n1", gpu=8))
+    waiting = job("p")
+    waiting["metadata"]["creationTimestamp"] = rfc3339(record.clock.now())
+    record.see(waiting, after_us=0)
+    record.see(bound(waiting, "n1") | {"status": {"phase": "Running"}}, after_us=2 * SECOND)
+
+    (found,) = periods_of_jobs([outline(record, "Pod/default/p")])
+
+    assert [each.activity for each in found.periods] == ["waiting", "running"]
+    assert not examined
