@@ -5,9 +5,11 @@ import tempfile
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
+from functools import partial
 from http.client import HTTPConnection
 from pathlib import Path
 from socket import SHUT_RDWR
+from threading import Event
 from typing import Final
 
 from benchmarks.harness import THE_COST, Row
@@ -16,6 +18,7 @@ from support.commands.serving import Server
 from support.soak.harness import Harness
 from support.soak.mixed import Measured, serving_full_cluster
 from support.stores.postgres import Postgres
+from support.stores.waiting import wait_for
 
 FOLLOWERS: Final = 50
 WRITES: Final = 5_000
@@ -57,19 +60,23 @@ def _following(server: Server, followers: int) -> Iterator[None]:
     for connection in connections:
         connection.request("GET", _ROUTE, headers={"Accept": "text/event-stream", "Last-Event-ID": cursor})
     sockets = [connection.sock for connection in connections]
+    has_item = [Event() for _ in connections]
     with ThreadPoolExecutor(followers + 1) as threads:
-        readers = [threads.submit(_count_items, connection) for connection in connections]
+        readers = list(map(partial(threads.submit, _read_stream), connections, has_item))
         try:
             yield
-            ended_early = sum(reader.done() for reader in readers)
+            wait_for(lambda: all(each.is_set() for each in has_item))  # they fall behind a busy server
+            if any(reader.done() for reader in readers):
+                raise AssertionError("a stream has ended early")
         finally:
             for each in sockets:
                 each.shutdown(SHUT_RDWR)
-    counts = [reader.result() for reader in readers]
-    if ended_early or not all(counts):
-        raise AssertionError(f"{ended_early} streams ended early; their items: {counts}")
+    for reader in readers:
+        reader.result()
 
 
-def _count_items(connection: HTTPConnection) -> int:
+def _read_stream(connection: HTTPConnection, has_item: Event) -> None:
     with closing(connection):
-        return sum(line.startswith(b"data: ") for line in connection.getresponse())
+        for line in connection.getresponse():
+            if line.startswith(b"data: "):
+                has_item.set()
