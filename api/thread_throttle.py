@@ -4,15 +4,15 @@ import time
 from typing import Final
 
 _SLICE_S: Final = 0.002
-_PAUSE_S: Final = 0.018
 _BUSY_SHARE: Final = 0.05
 """The other threads count as busy if they have used this share of a core since the last look."""
 
 
 class ThreadThrottle:
-    """Throttles the thread that creates it to a tenth of the time while the other threads are busy."""
+    """Throttles the thread that creates it to a `share` of the time while the other threads are busy."""
 
-    def __init__(self) -> None:
+    def __init__(self, share: float = 0.1) -> None:
+        self._pause_s = _SLICE_S / share - _SLICE_S
         self._looked_at, self._others_s = time.monotonic(), _other_threads_cpu_s()
         self._slice_ends = self._looked_at + _SLICE_S
         self._step_began_cpu_s = time.thread_time()
@@ -21,7 +21,7 @@ class ThreadThrottle:
         if time.monotonic() < self._slice_ends:
             return
         if self._were_others_busy():
-            time.sleep(_PAUSE_S)
+            time.sleep(self._pause_s)
         self._slice_ends = time.monotonic() + _SLICE_S
 
     def sleep_while_others_busy(self) -> None:
@@ -32,7 +32,7 @@ class ThreadThrottle:
         for _ in range(slices):
             if not self._were_others_busy():
                 break
-            time.sleep(_PAUSE_S)
+            time.sleep(self._pause_s)
         self._step_began_cpu_s = time.thread_time()
 
     def _were_others_busy(self) -> bool:

@@ -42,6 +42,9 @@ from ganger.worker.cluster import Cluster
 
 _PAGE_SIZE: Final = 100
 
+_SHARE_OF_TIME: Final = 0.5
+"""The list's work grows with that of the scheduler, so with a small share it would never catch up."""
+
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"])
 
 
@@ -128,7 +131,7 @@ def read_periods(
 ) -> PageAndPlace:
     """Return a page of the list that all readers share. It blocks, and gives way to the other threads."""
     shared = served.tool_cache(SharedPeriodList)
-    give_way = ThreadThrottle().sleep_while_others_busy
+    give_way = ThreadThrottle(_SHARE_OF_TIME).sleep_while_others_busy
     return list_periods(shared, wanted, after, limit, may_be_behind=may_be_behind, give_way=give_way)
 
 

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 import ganger
 from ganger.audit.all_periods import entries, shared_list
 from ganger.audit.all_periods.pages import FORBIDDEN_NOTE, PeriodFilter, list_periods
+from ganger.audit.periods import waits
 from ganger.domain.kube.times import rfc3339
 from ganger.exporting.retention import prune
 from support.objects.build import composite, group, node, pod
@@ -157,6 +158,43 @@ def test_wait_is_not_examined_again_while_nothing_happens(live, read, examined):
         page = read(f"cursor={page['cursor']}")
 
     assert examined == ["g"]
+
+
+def test_wait_is_not_examined_again_while_other_jobs_come_and_go(live, read, examined):
+    live.apply(job("a"), job("b"))
+    live.wait(1)
+    live.apply(job("waits"))
+    live.wait(4_000)
+    page = read()
+    examined.clear()
+
+    for number in range(3):
+        live.apply(
+            pod(f"small-{number}", restartPolicy="Never", annotations={"ganger.dev/run-seconds": "90"})
+        )
+        page = read(f"cursor={page['cursor']}")
+        assert (f"small-{number}", "running") in states(page)
+
+    assert "waits" not in examined
+
+
+def test_wait_is_examined_only_from_its_last_turn_on(live, read, monkeypatch):
+    def relabel(number):
+        live.apply(node("n1", gpu=8, labels={"zone": f"z{number}"}))
+
+    live.apply(pod("waits", nodeSelector={"zone": "none"}))
+    for number in range(5):
+        live.wait(60)
+        relabel(number)
+    cursor = read()["cursor"]
+    positions, examine, head = [], waits.examine, live.cluster.position
+    monkeypatch.setattr(waits, "examine", lambda case: positions.append(case.state.position) or examine(case))
+
+    relabel(5)
+    read(f"cursor={cursor}")
+
+    assert positions
+    assert min(positions) > head
 
 
 def test_new_server_examines_only_the_jobs_that_can_have_an_item(sqlite_store, live, read, examined):

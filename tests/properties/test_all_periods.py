@@ -49,10 +49,36 @@ class Follower:
             self._shared = SharedPeriodList(self._cluster)
         log = self._cluster.log
         after = place_of_cursor(log, self._cursor) if self._cursor else BEGINNING
-        page, place, _ = list_periods(self._shared, PeriodFilter(), after, self._random.choice([1, 2, 100]))
+        limit = self._random.choice([1, 2, 100])
+        page, place, _ = list_periods(self._shared, PeriodFilter(), after, limit)
         self.items += page.items
         self._cursor = cursor_of_place(log, place)
         return page
+
+
+class CloseFollowers:
+    """Two readers of one server, of which one lags. Each page must be that of a new server, in all fields."""
+
+    def __init__(self, world, random):
+        self.items = 0
+        self._cluster, self._random, self._wait = world.cluster, random, world.wait
+        self._shared = SharedPeriodList(world.cluster)
+        self._places = [BEGINNING, BEGINNING]
+        world.wait = self._wait_and_read
+
+    def _wait_and_read(self, _):
+        for _ in range(self._random.randint(1, 2)):
+            self._wait(self._random.choice([0, 1, 2, 4, 8, 8, 70, 400]))
+            self._read_page(0)
+            if self._random.random() < 0.2:
+                self._read_page(1)
+
+    def _read_page(self, reader):
+        after = self._places[reader]
+        read = list_periods(self._shared, PeriodFilter(), after)
+        assert read == list_periods(SharedPeriodList(self._cluster), PeriodFilter(), after)
+        self._places[reader] = read.place
+        self.items += len(read.page.items)
 
 
 def jobs_in(cluster):
@@ -69,12 +95,25 @@ def final_facts(item):
     return item.position, item.time, item.job, item.uid, item.state, cause
 
 
-@pytest.mark.parametrize("seed", range(rounds(2, ci=4, full=100)))
-@pytest.mark.parametrize(
+each_world = pytest.mark.parametrize(
     ("kind", "policy"),
     [(Scheduled, "kube-scheduler"), (Scheduled, "gpu"), (Recorded, None)],
     ids=["kube-scheduler", "gpu", "record"],
 )
+
+
+@pytest.mark.parametrize("seed", range(rounds(1, ci=2, full=100)))
+@each_world
+def test_list_that_goes_on_equals_a_new_list(tmp_path, kind, policy, seed):
+    with closing(open_new_store(tmp_path / "log.db")) as store:
+        world = kind(store, policy)
+        followers = CloseFollowers(world, Random(seed))
+        play(world, Random(seed), steps=12)
+        assert followers.items > 4
+
+
+@pytest.mark.parametrize("seed", range(rounds(2, ci=4, full=100)))
+@each_world
 def test_joined_pages_equal_the_lives(tmp_path, monkeypatch, kind, policy, seed):
     monkeypatch.setattr(pages, "_POSITIONS_AT_ONCE", 25)
     with closing(open_new_store(tmp_path / "log.db")) as store:

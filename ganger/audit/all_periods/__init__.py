@@ -2,4 +2,5 @@
 
 Start with `pages.py`. `roster.py` knows which jobs there are, `entries.py` turns their lives into the entries
 of the list, and `shared_list.py` keeps those for all readers.
+`kept_waits.py` says when a wait needs a new look.
 """

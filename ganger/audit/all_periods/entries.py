@@ -1,11 +1,12 @@
 """Turns the lives of jobs into the entries of the list: one for each period, and one for the end."""
 
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import NamedTuple
 
 from ganger.audit.all_periods.identities import Identities, Identity
+from ganger.audit.all_periods.kept_waits import KeptWaits
 from ganger.audit.all_periods.roster import JobName, JobRoster
 from ganger.audit.periods.periods import JobOutline, JobPeriods, Period, periods_of_jobs
 from ganger.audit.story.past_job import PastJob
@@ -72,7 +73,11 @@ class _Job(JobOutline):
 
 
 def entries_of(
-    cluster: Cluster, roster: JobRoster, names: Sequence[JobName], now: int, give_way: Callable[[], None]
+    cluster: Cluster,
+    roster: JobRoster,
+    names: Mapping[JobName, KeptWaits],
+    now: int,
+    give_way: Callable[[], None],
 ) -> dict[JobName, list[Entry]]:
     """Return the entries of all jobs with some names, by the events that the roster has read until `now`."""
     state = roster.state
@@ -87,6 +92,8 @@ def entries_of(
             if history.deletion is None or history.events[-1].position > roster.start
         ]
         give_way()
+    for job in jobs:
+        job.waits = {index: names[job.name].with_bookmarks(wait) for index, wait in job.waits.items()}
     entries: dict[JobName, list[Entry]] = {name: [] for name in names}
     for job, periods in zip(jobs, periods_of_jobs(jobs) if jobs else (), strict=True):
         entries[job.name] += _entries_of_job(job, periods, roster.start)

@@ -53,6 +53,10 @@ class JobName:
     runs: dict[str, TrackedJob] = field(default_factory=dict)
     only_pods: set[str] | None = field(default_factory=set)
 
+    @property
+    def has_silent_pod(self) -> bool:
+        return any(pod.life.was_silent for run in self.runs.values() for pod in run.pods.values())
+
     def note_objects(self, subjects: Iterable[str]) -> None:
         """Note the subjects of an event that concerns one of these jobs."""
         for subject in subjects:

@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from typing import Final, NamedTuple
 
 from ganger.audit.all_periods.entries import Entry, entries_of
+from ganger.audit.all_periods.kept_waits import KeptWaits, TurnWatch
 from ganger.audit.all_periods.roster import JobName, JobRoster
 from ganger.audit.periods.finality import final_moment
 from ganger.domain.kube.times import LATEST, SECOND
@@ -29,7 +30,7 @@ _MAX_SKIPPED: Final = 20_000
 
 _REST_FACTOR: Final = 4
 _MIN_REST_US: Final = SECOND // 2
-_MAX_REST_US: Final = 5 * SECOND
+_MAX_REST_US: Final = 3 * SECOND
 """For followers, the list rests for a multiple of the time that its last step took, within these limits."""
 
 
@@ -44,11 +45,20 @@ class _Frontier(NamedTuple):
 class _Examined(NamedTuple):
     frontier: _Frontier
     entries: list[Entry]
+    waits: KeptWaits | None
 
     @property
     def may_change_with_time(self) -> bool:
         lasting = (each.period for each in self.entries if each.period and each.period.until is None)
         return any(each.examination is not None and each.examination.may_pass for each in lasting)
+
+    def has_sketch(self, after: Moment, last: Moment) -> bool:
+        return any(
+            after < each.place <= last for each in self.entries if each.period and each.period.is_sketch
+        )
+
+    def has_entry(self, after: Moment, last: Moment) -> bool:
+        return any(after < each.place <= last for each in self.entries)
 
 
 class SharedPeriodList:
@@ -62,6 +72,9 @@ class SharedPeriodList:
         self._rests_until = 0
         self._roster: JobRoster | None = None
         self._examined: dict[JobName, _Examined] = {}
+        self._begins = 0
+        self._watch = TurnWatch(cluster)
+        self._watched_until = self._frontier
         self._asked: deque[int] = deque(maxlen=_RECENT_READERS)
         self._give_way: Callable[[], None] = lambda: None
 
@@ -99,10 +112,9 @@ class SharedPeriodList:
         found = roster.active_after(position) if under_way_at is None else roster.present_after(position)
         arrived = max(last.position, position, roster.start)
         names = [each for each in found if each.arrivals[0] <= arrived and is_wanted(each.ref.namespace)]
+        self._watch_waits(roster)
         outdated = [each for each in names if self._is_outdated(roster, each, after, last)]
-        outdated.sort(key=lambda each: (each.arrivals[0], each.ref))
-        examined = entries_of(self.cluster, roster, outdated, self._frontier.now, self._give_way)
-        self._examined.update((name, _Examined(self._frontier, each)) for name, each in examined.items())
+        self._examine(roster, sorted(outdated, key=lambda each: (each.arrivals[0], each.ref)), after)
         return [each for name in names for each in self._examined[name].entries if after < each.place <= last]
 
     def _read_frontier(self) -> _Frontier:
@@ -114,20 +126,59 @@ class SharedPeriodList:
             final = min(final, max(final_moment(cluster.log, clock), self._frontier.final))
         return _Frontier(head.position, max(present, head.at), final)
 
+    def _watch_waits(self, roster: JobRoster) -> None:
+        """Bring the watch of all waits up to the frontier, whichever namespaces this reader wants."""
+        if self._watched_until == self._frontier:
+            return
+        watched = []
+        for name in roster.restless:
+            known = self._examined.get(name)
+            if known is not None and known.waits is not None and known.waits.is_watched:
+                known.waits.is_watched = name.touched <= known.frontier.head and not name.has_silent_pod
+                watched += [known.waits] if known.waits.is_watched else []
+        head, now, final = self._frontier
+        self._watch.advance(watched, Moment(head, now), final, self._give_way)
+        self._watched_until = self._frontier
+
     def _is_outdated(self, roster: JobRoster, name: JobName, after: Moment, last: Moment) -> bool:
         """Whether a name may have other entries in a part of the list than those that were found."""
         known = self._examined.get(name)
-        if known is None:
+        if known is None or known.has_sketch(after, last):
             return True
-        is_quiet = known.frontier.final.position == self._frontier.head and not known.may_change_with_time
-        has_changed = name.touched > known.frontier.head or (name in roster.restless and not is_quiet)
-        if known.frontier == self._frontier or not has_changed:
+        if known.frontier == self._frontier:
             return False
-        return known.frontier.final < last or any(after < each.place <= last for each in known.entries)
+        if name.touched <= known.frontier.head:
+            if name not in roster.restless:
+                return False
+            is_quiet = known.frontier.final.position == self._frontier.head and not known.may_change_with_time
+            if known.waits is not None and known.waits.is_watched:
+                return not is_quiet and known.has_entry(after, last)
+            if is_quiet and (known.waits is None or known.waits.lasting is None):
+                return False
+        return known.frontier.final < last or known.has_entry(after, last)
+
+    def _examine(self, roster: JobRoster, names: list[JobName], after: Moment) -> None:
+        """Find the entries of some names. Only those after a place need be complete."""
+        frontier = self._frontier
+        waits = {name: self._waits_to_go_on_with(name, after) for name in names}
+        for name, entries in entries_of(self.cluster, roster, waits, frontier.now, self._give_way).items():
+            if name.touched <= frontier.final.position and not name.has_silent_pod:
+                waits[name].begin_watch()
+            self._examined[name] = _Examined(frontier, entries, waits[name] if name.runs else None)
+
+    def _waits_to_go_on_with(self, name: JobName, after: Moment) -> KeptWaits:
+        known = self._examined.get(name)
+        if known is None:
+            return KeptWaits(self._frontier.final)
+        needed_from = min((each.place.now for each in known.entries if each.place > after), default=LATEST)
+        return KeptWaits(self._frontier.final, known.waits, needed_from)
 
     def _roster_from(self, position: int) -> JobRoster:
         """Return a roster from a position or earlier, which has read up to the frontier."""
-        start = max(position, self.cluster.log.position_before_start())
+        begins = self.cluster.log.position_before_start()
+        if begins != self._begins:  # a wait that began before a prune is cut from the new start
+            self._examined.clear()
+        start, self._begins = max(position, begins), begins
         roster, self._roster = self._roster, None  # a read that fails leaves nothing to build on
         if roster is None or not self._can_serve(roster, start):
             self._examined.clear()

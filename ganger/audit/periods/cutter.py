@@ -56,14 +56,25 @@ class JobTurns(NamedTuple):
         return self.first_turn(own, after, last) is not None
 
 
+class CutterMemory(NamedTuple):
+    """What a `Cutter` knows. Its next logged turn is `turn`, or else lies after the position `searched`."""
+
+    found: Examination | None = None
+    position: int = 0
+    reasons: frozenset[Hashable] = frozenset()
+    searched: int = 0
+    turn: Moment | None = None
+
+
 class Cutter:
     """Has the latest examination of a wait, as `found`, and finds the next turn."""
 
-    def __init__(self, turns: JobTurns) -> None:
-        self.found: Examination | None = None
+    def __init__(self, turns: JobTurns, memory: CutterMemory | None = None) -> None:
+        memory = memory or CutterMemory()
+        self.found = memory.found
         self._turns = turns
-        self._position = 0
-        self._reasons: set[Hashable] = set()
+        self._position, self._searched, self._turn = memory.position, memory.searched, memory.turn
+        self._reasons = set(memory.reasons)
         """The reasons of rejections that the cause explains."""
 
     @property
@@ -82,11 +93,21 @@ class Cutter:
             self._reasons.update(each.reasons for each in self._turns.events_in(turn - 1, position))
             self._reasons.discard(None)
         self.found, self._position = found, position
+        self._searched, self._turn = position, None
+
+    def memory(self, final: int) -> CutterMemory:
+        """Return what holds however the log goes on after the position `final`."""
+        turn = self._turn if self._turn is not None and self._turn.position <= final else None
+        searched = max(min(self._searched, final), self._position)
+        return CutterMemory(self.found, self._position, frozenset(self._reasons), searched, turn)
 
     def next_logged_turn(self, last: int) -> Moment | None:
         """Return the first turn up to the position `last` that can be found without a State."""
-        own = filter(self._is_turn, self._turns.events_in(self._position, last))
-        return self._turns.first_turn(own, self._position, last)
+        if self._turn is None and self._searched < last:
+            own = filter(self._is_turn, self._turns.events_in(self._searched, last))
+            self._turn = self._turns.first_turn(own, self._searched, last)
+            self._searched = last if self._turn is None else self._turn.position - 1
+        return self._turn if self._turn is not None and self._turn.position <= last else None
 
     def turn_of_stays(self, sweep: Sweep, after: int, until: int) -> Moment | None:
         """Return the first turn that other jobs have caused between two positions. Raises DamagedEvent."""

@@ -60,6 +60,7 @@ class Period:
     about it. Its `examination` is the same, but while the job still lacks Pods, it counts those that exist.
     An idle period has an `ending` if the job had ended then, but went on later.
     `rejections` are those of schedulers. `victims` has the subjects of whole jobs as its keys.
+    If it `is_sketch`, only what `finality.py` calls final is right.
     """
 
     activity: PeriodActivity
@@ -73,6 +74,7 @@ class Period:
     victims: dict[str, None] = field(default_factory=dict)
     opening: Examination | None = None
     ending: LifeState | None = None
+    is_sketch: bool = False
 
     @property
     def state(self) -> LifeState:
@@ -198,7 +200,7 @@ class JobOutline:
         """Return where another program may have reported that it preempted for the job."""
         if not self.excerpt.cluster.state.is_observe_only or self._is_snapshot:
             return []
-        return [self._positions_of_preempting(each, times) for each in job.periods]
+        return [self._positions_of_preempting(each, times) for each in job.periods if not each.is_sketch]
 
     def _positions_of_preempting(self, period: Period, times: LogTimes) -> range:
         """A job preempts while it waits, unless it is stuck. The reports can be a little early or late."""
@@ -298,6 +300,7 @@ class JobOutline:
                 part.doubt or wait.doubt,
                 part.blockers,
                 opening=part.examination,
+                is_sketch=part.is_sketch,
             )
             for part in parts
         ]
@@ -339,7 +342,9 @@ def _add_rivals_in_queues(jobs: Sequence[JobOutline], every: Sequence[JobPeriods
         (found.position, job, period)
         for job, periods in zip(jobs, every, strict=True)
         for period in periods.periods
-        if (found := period.examination) is not None and _lacks_quota(found.findings[0])
+        if not period.is_sketch
+        and (found := period.examination) is not None
+        and _lacks_quota(found.findings[0])
     ]
     for position, job, period in sorted(waits, key=lambda each: each[0]):
         until = job.excerpt.end_time if period.until is None else period.until

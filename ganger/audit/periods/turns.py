@@ -80,6 +80,10 @@ class WaitTurns:
         self._events = events
         self._changes = changes
 
+    def go_on_with(self, changes: ChangeRanges) -> None:
+        """Take the changes of a log that has grown, but not by an event of the job."""
+        self._changes = changes
+
     def edits_between(self, after: int, last: int) -> list[Moment]:
         """Return the events at which the job's shape changed."""
         if after >= last:

@@ -19,6 +19,7 @@ from operator import attrgetter
 from typing import Final, NamedTuple
 
 from ganger.audit.periods.blockers import Blockers, BlockerSearch
+from ganger.audit.periods.bookmarks import Bookmark, Bookmarks, ForeignTurn, with_cause_only
 from ganger.audit.periods.cutter import Cutter, JobTurns, is_same_cause
 from ganger.audit.periods.examination import Examination, RecordedLists, examine
 from ganger.audit.periods.exposure import Reach
@@ -56,7 +57,8 @@ class Doubt(enum.Enum):
 class Wait(NamedTuple):
     """A time in which a job waited: from `first`, until the time `until`. `last` is its last position.
 
-    `case_in` returns the job's Case in a State at a time; None if the job is absent.
+    `case_in` returns the job's Case in a State at a time; None if the job is absent. The wait is cut from
+    the last of its `bookmarks` on, and gets further ones.
     """
 
     first: Moment
@@ -66,6 +68,7 @@ class Wait(NamedTuple):
     ends_in_run: bool
     turns: JobTurns
     case_in: Callable[[State, int], Case | None]
+    bookmarks: Bookmarks | None = None
 
 
 @dataclass
@@ -77,6 +80,7 @@ class WaitPart:
     doubt: Doubt | None = None
     blockers: Blockers = field(default_factory=Blockers)
     recount: Examination | None = None
+    is_sketch: bool = False
 
 
 class _Appointment(NamedTuple):
@@ -97,7 +101,8 @@ def cut_waits(sweep: Sweep, waits: Iterable[Wait]) -> list[list[WaitPart]]:
         first = min([*begun, *([ahead[0]] if ahead else [])], key=attrgetter("due"))
         listeners = [each for each in begun if each.listens]
         if listeners and sweep.position is not None and sweep.position < first.due:
-            _fold_burst(sweep, first.due, listeners)
+            stops = (each.final_position for each in listeners if each.final_position > sweep.position)
+            _fold_burst(sweep, min([first.due, *stops]), listeners)
             continue
         if ahead and first is ahead[0]:
             begun.append(ahead.popleft())
@@ -105,6 +110,33 @@ def cut_waits(sweep: Sweep, waits: Iterable[Wait]) -> list[list[WaitPart]]:
         if first.is_done:
             begun.remove(first)
     return [each.parts for each in followers]
+
+
+def find_final_turns(
+    sweep: Sweep, waits: Iterable[Wait], final: Moment, give_way: Callable[[], None]
+) -> list[bool]:
+    """Return whether each wait has a turn between its last bookmark and `final`, and move that bookmark.
+
+    No job is examined, and the sweep does not pass `final`.
+    """
+    lists = RecordedLists(sweep.cluster.log)
+    followers = []
+    for wait in waits:
+        followers.append(_Follower(wait, sweep, lists))
+        give_way()
+    joining = (each for each in followers if each.joins_at is not None and not each.has_final_turn)
+    ahead = deque(sorted((each for each in joining if each.due < final.position), key=attrgetter("due")))
+    listeners: list[_Follower] = []
+    while ahead or (listeners and sweep.position != final.position):
+        until = ahead[0].due if ahead else final.position
+        if listeners and sweep.position != until:
+            _fold_burst(sweep, until, listeners)
+            listeners = [each for each in listeners if each.listens]
+            give_way()
+        else:
+            listeners.append(ahead.popleft())
+            listeners[-1].visit()
+    return [each.has_final_turn for each in followers]
 
 
 def _fold_burst(sweep: Sweep, until: int, listeners: Sequence["_Follower"]) -> None:
@@ -129,6 +161,8 @@ class _Follower:
     def __init__(self, wait: Wait, sweep: Sweep, lists: RecordedLists) -> None:
         self.parts: list[WaitPart] = []
         self.is_done = False
+        self.joins_at: int | None = None
+        """The position from which it listens again, if it goes on from a bookmark."""
         self._wait = wait
         self._sweep = sweep
         self._log = sweep.cluster.log
@@ -144,10 +178,26 @@ class _Follower:
         self._count = 0
         self._hit: Moment | None = None
         self._has_foreign_turn = False
-        self._next: _Appointment | None = self._appointment_for(wait.first)
+        self._bookmarks = wait.bookmarks
+        """None from the first examination on that is not final."""
+        self._next: _Appointment | None = None
+        if wait.bookmarks is not None and wait.bookmarks.marks:
+            self._go_on_from(wait.bookmarks.marks[-1])
+        else:
+            self._next = self._appointment_for(wait.first)
+
+    @property
+    def final_position(self) -> int:
+        return 0 if self._bookmarks is None else self._bookmarks.final.position
+
+    @property
+    def has_final_turn(self) -> bool:
+        return self._bookmarks is None or bool(self._next and self._bookmarks.is_final(self._next.turn))
 
     @property
     def due(self) -> int:
+        if self.joins_at is not None:
+            return self.joins_at
         return self._wait.last if self._next is None else self._next.position
 
     @property
@@ -169,12 +219,18 @@ class _Follower:
         stay = self._cutter.turn_of_stays(self._sweep, self._looked_at, state.position)
         self._looked_at = state.position
         turn = min(filter(None, (self._hit, stay)), default=None)
-        if turn is None:
-            return
+        foreign = turn and ForeignTurn(turn, state.position)
+        if self._bookmarks is not None and state.position <= self.final_position:
+            looked_at = None if foreign else state.position
+            self._bookmarks.put(self._bookmarks.marks[-1]._replace(looked_at=looked_at, foreign=foreign))
+        if foreign is not None:
+            self._take_foreign_turn(foreign)
+
+    def _take_foreign_turn(self, foreign: ForeignTurn) -> None:
         self._has_foreign_turn = True
-        is_first = self._next is None or turn.now < self._next.turn.now
-        if is_first and (found := self._appointment_for(turn)):
-            self._next = found._replace(position=max(found.position, state.position))
+        is_first = self._next is None or foreign.turn.now < self._next.turn.now
+        if is_first and (found := self._appointment_for(foreign.turn)):
+            self._next = found._replace(position=max(found.position, foreign.noticed))
 
     def stop_listening(self) -> None:
         """Go on with the logged turns alone, since the events of other jobs are too many or damaged."""
@@ -186,10 +242,41 @@ class _Follower:
 
     def visit(self) -> None:
         appointment = self._next
-        if appointment is None:
-            self._end_search(self._wait.until)
-            self.is_done = True
+        if self.joins_at is not None:
+            self._join(self.joins_at)
+        elif appointment is None:
+            self._finish()
+        else:
+            self._keep(appointment)
+
+    def _go_on_from(self, mark: Bookmark) -> None:
+        self.parts = [WaitPart(first, found, is_sketch=True) for first, found in mark.parts]
+        self._cutter = Cutter(self._wait.turns, mark.cutter)
+        self._examined, self._last_event_turn = mark.examined, mark.last_event_turn
+        self._count = mark.examinations
+        if mark.is_done:
             return
+        self._plan()
+        assert self._bookmarks is not None
+        self._bookmarks.put(mark._replace(cutter=self._cutter.memory(self.final_position)))
+        if mark.foreign is not None:
+            self._take_foreign_turn(mark.foreign)
+        if mark.looked_at is not None and mark.looked_at < self.due:
+            self.joins_at = mark.looked_at
+
+    def _join(self, position: int) -> None:
+        self.joins_at, self._looked_at = None, position
+        with left_out_if_unreadable():
+            self._state = self._sweep.state_at(position)
+
+    def _finish(self) -> None:
+        wait, bookmarks = self._wait, self._bookmarks
+        self._end_search(wait.until)
+        self.is_done = True
+        if bookmarks is not None and wait.is_over and bookmarks.is_final(Moment(wait.last + 1, wait.until)):
+            bookmarks.put(bookmarks.marks[-1]._replace(is_done=True))
+
+    def _keep(self, appointment: _Appointment) -> None:
         state, case, found = self._examine(appointment)
         self._note(appointment.turn, found)
         self._cutter.note(found, appointment.turn.position, appointment.position)
@@ -202,8 +289,26 @@ class _Follower:
             self._last_event_turn = now
         self._count += 1
         self._hit, self._has_foreign_turn = None, False
+        self._plan()
+        if self._bookmarks is not None and self._bookmarks.is_final(appointment.turn):
+            self._bookmarks.put(self._bookmark())
+        else:
+            self._bookmarks = None
+
+    def _plan(self) -> None:
         turn = self._next_logged_turn()
-        self._next = self._delay_before(turn, found) or (turn and self._appointment_for(turn))
+        self._next = self._delay_before(turn, self._cutter.found) or (turn and self._appointment_for(turn))
+
+    def _bookmark(self) -> Bookmark:
+        memory = self._cutter.memory(self.final_position)
+        return Bookmark(
+            parts=tuple((each.first, with_cause_only(each.examination)) for each in self.parts),
+            cutter=memory._replace(found=with_cause_only(memory.found)),
+            examined=self._examined,
+            last_event_turn=self._last_event_turn,
+            examinations=self._count,
+            looked_at=self._looked_at if self.listens else None,
+        )
 
     def _examine(self, at: _Appointment) -> tuple[State | None, Case | None, Examination | None]:
         with left_out_if_unreadable():
@@ -242,9 +347,10 @@ class _Follower:
             self.stop_listening()
             return
         since = max(appointment.turn.now, self.parts[-1].first.now)
-        self._search = self._search or BlockerSearch()
-        with left_out_if_unreadable():
-            self._search.go_on_with(state, case, found, since)
+        if not self.parts[-1].is_sketch:
+            self._search = self._search or BlockerSearch()
+            with left_out_if_unreadable():
+                self._search.go_on_with(state, case, found, since)
         self._state, self._looked_at = state, state.position
 
     def _next_logged_turn(self) -> Moment | None:
@@ -254,6 +360,8 @@ class _Follower:
             return turn
         position = self._listens_until
         if self._examined.position >= position:
+            if not self._wait.is_over and self._end_of_pause() > self._wait.until:
+                return turn
             position = max(self._sweep.times.position_at(self._end_of_pause()), self._examined.position) + 1
         if position > self._wait.last:
             return turn

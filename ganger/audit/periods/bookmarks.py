@@ -1,0 +1,57 @@
+"""Lets the cutting of a wait go on from what is final (`finality.py`), when the log has grown.
+
+A bookmark has no blockers. So the parts that began before it are *sketches*: only what is final is right.
+"""
+
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from ganger.audit.periods.cutter import CutterMemory
+from ganger.audit.periods.examination import Examination
+from ganger.history.times.moments import Moment
+
+
+class ForeignTurn(NamedTuple):
+    """A turn that another job has caused, and the end of the burst in which it was noticed."""
+
+    turn: Moment
+    noticed: int
+
+
+class Bookmark(NamedTuple):
+    """How far a wait was cut. `parts` has the beginning and the cause of each part.
+
+    Other jobs caused no turn up to the position `looked_at`, which is None if they need no further look.
+    """
+
+    parts: tuple[tuple[Moment, Examination | None], ...]
+    cutter: CutterMemory
+    examined: Moment
+    last_event_turn: int
+    examinations: int
+    looked_at: int | None
+    foreign: ForeignTurn | None = None
+    is_done: bool = False
+
+
+@dataclass
+class Bookmarks:
+    """The latest bookmark in each part of one wait. None lies beyond `final`."""
+
+    final: Moment
+    marks: list[Bookmark] = field(default_factory=list)
+
+    def before(self, time: int, final: Moment) -> "Bookmarks":
+        """Return those from which the parts that begin at a time or later are no sketches."""
+        return Bookmarks(final, [each for each in self.marks if each.parts[-1][0].now < time])
+
+    def is_final(self, moment: Moment) -> bool:
+        return moment.position <= self.final.position and moment.now <= self.final.now
+
+    def put(self, mark: Bookmark) -> None:
+        self.marks[len(mark.parts) - 1 :] = [mark]
+
+
+def with_cause_only(found: Examination | None) -> Examination | None:
+    """Findings are large, and a bookmark needs only the first."""
+    return found and found._replace(findings=found.findings[:1])
