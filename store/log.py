@@ -26,6 +26,7 @@ from ganger.store.errors import (
     StoreRemoved,
     StoreWentBack,
 )
+from ganger.store.read_memory import memory_of
 from ganger.store.rows import IdempotentAppend, StreamRow
 from ganger.store.seen_head import RewindDetector
 from ganger.store.skipped_damage import skip_or_raise
@@ -122,6 +123,10 @@ class EventLog:
             yield view
 
     def is_fork(self) -> bool:
+        memory = memory_of(self)
+        return self._fetch_is_fork() if memory is None else memory.fact(self._fetch_is_fork)
+
+    def _fetch_is_fork(self) -> bool:
         with self._read_transaction() as connection:
             return self._reader.is_fork(connection)
 
@@ -272,6 +277,11 @@ class EventLog:
 
     def scan_positions(self, positions: Sequence[int]) -> list[CheckedEvent]:
         """Read as `events_at_positions` does, but return the damage of an event instead of raising it."""
+        if (memory := memory_of(self)) is None:
+            return self._fetch_positions(positions)
+        return memory.events_at(positions, self._fetch_positions)
+
+    def _fetch_positions(self, positions: Iterable[int]) -> list[CheckedEvent]:
         wanted = sorted(set(positions))
         with self._read_transaction() as connection:
             return [
@@ -293,7 +303,13 @@ class EventLog:
 
         The cost depends on the number of such events, not on the length of the log.
         """
-        found = self._scan_matching_events({"subject": subject}, after, until, limit, newest_first)
+        found: Iterable[CheckedEvent]
+        memory = memory_of(self)
+        if memory is None or (known := memory.positions_of(subject, after, until)) is None:
+            found = self._scan_matching_events({"subject": subject}, after, until, limit, newest_first)
+        else:
+            step = -1 if newest_first else 1
+            found = self.scan_positions(known[::step][:limit])[::step]
         yield from self._require_intact(found, may_skip=True)
 
     def events_with_their_subject(
@@ -358,6 +374,10 @@ class EventLog:
 
     def head_before_start(self) -> LogHead:
         """Return the position, hash and time that precede the first event. Pruning advances them."""
+        memory = memory_of(self)
+        return self._fetch_start() if memory is None else memory.fact(self._fetch_start)
+
+    def _fetch_start(self) -> LogHead:
         with self._read_transaction() as connection:
             return self._reader.start_and_head(connection)[0]
 
@@ -371,7 +391,7 @@ class EventLog:
         if stored.line_hash is None:
             digest = reduce(chained_hash, (each.line for each in self.retained_old_events()), digest)
         if digest != (stored.line_hash or stored.start_hash):
-            if self.position_before_start() != stored.start.head.position:  # it was just pruned
+            if self._fetch_start().position != stored.start.head.position:  # it was just pruned
                 return self.read_start()
             raise DamagedEvent(self.stream, stored.start.head.position, WRONG_START_HASH)
         return stored.start
@@ -422,6 +442,11 @@ class EventLog:
 
         A damaged event can be on the wrong side of that position, but no intact event.
         """
+        if (memory := memory_of(self)) is None:
+            return self._search_time(at)
+        return memory.position_at(at, self._search_time, self._fetch_positions)
+
+    def _search_time(self, at: int) -> int:
         with self.store.read_transaction() as connection:
             return self._reader.position_at(connection, at)
 
@@ -570,15 +595,27 @@ class EventLog:
 
     def _read_page(self, connection: "Connection", after: int, until: int) -> list[CheckedEvent]:
         """Return the next page of events in a range of positions, at most `PAGE` of them."""
-        return (
-            [] if after >= until else self._reader.events_between(connection, after, min(until, after + PAGE))
-        )
+
+        def read(part: range) -> list[CheckedEvent]:
+            return self._reader.events_between(connection, part.start - 1, part.stop - 1) if part else []
+
+        positions, memory = range(after + 1, min(until, after + PAGE) + 1), memory_of(self)
+        return read(positions) if memory is None else memory.page(positions, read)
 
     def _subjects_by_position(self, names: Sequence[str], after: int, until: int) -> dict[int, list[str]]:
         about: dict[int, list[str]] = {}
+        memory, unknown = memory_of(self), []
+        for name in dict.fromkeys(names):
+            if memory is None or (known := memory.positions_of(name, after, until)) is None:
+                unknown.append(name)
+                continue
+            for position in known:
+                about.setdefault(position, []).append(name)
+        if not unknown:
+            return about
         with self._read_transaction() as connection:
             ids = self.store.backend.object_ids_by_subject(
-                connection, self._reader.stream_id(connection), names
+                connection, self._reader.stream_id(connection), unknown
             )
             named = {object_id: name for name, object_id in ids.items()}
             for position, object_id in self._reader.positions_and_object_ids(connection, named, after, until):

@@ -321,28 +321,35 @@ class DryRunScheduler:
         time can come later still. So other States within that second count, too. Its verdicts on the
         members of a large gang take several seconds, so the State at the first one counts as well.
         """
+        seen = set()
+        for position in self._positions_at_refusal(state, refusal):
+            if position not in seen:
+                seen.add(position)
+                yield state if position == state.position else self.cluster.state_at(position)
+
+    def _positions_at_refusal(self, state: State, refusal: SchedulerRefusal) -> Iterator[int]:
         entity, cluster, log = self._entity_in(state), self.cluster, self.cluster.log
         changed = entity is None or state.queue.is_woken(entity)
         begins = log.position_before_start()
         if not changed:
-            yield state
+            yield state.position
         elif refusal.position >= begins:
-            yield cluster.state_at(refusal.position)
+            yield refusal.position
         if refusal.position <= begins:
             return
         second = cluster.event(refusal.position).at // SECOND * SECOND
-        yield cluster.state_at(max(log.position_at(second - 1), begins))
-        yield cluster.state_at(min(log.position_at(second + SECOND - 1), state.position))
+        yield max(log.position_at(second - 1), begins)
+        yield min(log.position_at(second + SECOND - 1), state.position)
         group = self._group_in(state)
         subject = self.subject if group is None else group.subject
         for stored in log.history(
             subject, after=begins, until=refusal.position, limit=_RECENT_EVENTS, newest_first=True
         ):
             if stored.at >= second and stored.type == PodAdded.__name__:
-                yield cluster.state_at(stored.position - 1)
-                yield cluster.state_at(stored.position)
+                yield stored.position - 1
+                yield stored.position
         if group is not None:
-            yield cluster.state_at(first_verdict_position(cluster, subject, refusal.position))
+            yield first_verdict_position(cluster, subject, refusal.position)
 
     def _without_later_nodes(self, state: State, refusal: SchedulerRefusal) -> State:
         """Approximate the State at the refusal from a later snapshot, by removing newer nodes."""

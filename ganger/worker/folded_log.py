@@ -19,6 +19,7 @@ from ganger.store.chain import LogHead, StoredEvent
 from ganger.store.errors import DamagedEvent, DamageFound, StoreError, StoreWentBack, UnreadableSpan
 from ganger.store.fair_lock import FairLock
 from ganger.store.log import MAX_POSITION, EventLog, before_log_start_error
+from ganger.store.read_memory import forget_reads
 from ganger.store.skipped_damage import skip_or_raise, skipped_events
 from ganger.worker.clocks import Clock
 from ganger.worker.past_totals import TOTALS_FORMAT, PastTotals, TotalsBetween, sample_while_folding
@@ -348,6 +349,7 @@ class FoldedLog:
             try:
                 return self._fold_from_snapshot(position, progress)
             except Expired:
+                forget_reads()
                 position = max(position, self.log.position_before_start())
                 self.jumps += 1
 

@@ -3,7 +3,8 @@
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property
-from typing import NamedTuple
+from itertools import chain, islice
+from typing import Final, NamedTuple
 
 from ganger.audit.all_periods.identities import Identities, Identity
 from ganger.audit.all_periods.kept_waits import KeptWaits
@@ -18,8 +19,11 @@ from ganger.history.job_subjects import subjects_of_job
 from ganger.history.lives import ObjectLife
 from ganger.history.times.moments import Moment
 from ganger.interpreting.workloads.lives.ending import LifeState
+from ganger.store.read_memory import remembering_reads
 from ganger.why.case.case import Case
 from ganger.worker.cluster import Cluster
+
+_NAMES_AT_A_READ: Final = 100
 
 
 class Entry(NamedTuple):
@@ -80,24 +84,34 @@ def entries_of(
     give_way: Callable[[], None],
 ) -> dict[JobName, list[Entry]]:
     """Return the entries of all jobs with some names, by the events that the roster has read until `now`."""
-    state = roster.state
-    end, changes = ExcerptBound(now, state.position), ChangeRanges(cluster, state.position)
-    jobs = []
-    for name in names:
-        excerpt = _ExcerptUpToState(cluster, name.ref, until=end, state=state, pods=name.only_pods)
-        past = PastJob(excerpt, last_state=state)
-        jobs += [
-            _Job(name, past, history, changes, give_way)
-            for history in past.excerpt.object_lifetimes
-            if history.deletion is None or history.events[-1].position > roster.start
-        ]
-        give_way()
-    for job in jobs:
-        job.waits = {index: names[job.name].with_bookmarks(wait) for index, wait in job.waits.items()}
     entries: dict[JobName, list[Entry]] = {name: [] for name in names}
-    for job, periods in zip(jobs, periods_of_jobs(jobs) if jobs else (), strict=True):
-        entries[job.name] += _entries_of_job(job, periods, roster.start)
+    with remembering_reads(cluster.log) as memory:
+        changes, jobs, unread = ChangeRanges(cluster, roster.state.position), [], iter(names)
+        while some := list(islice(unread, _NAMES_AT_A_READ)):
+            memory.read_ahead(chain.from_iterable(map(_known_subjects, some)), roster.state.position)
+            for name in some:
+                past = _past_of(cluster, name, roster.state, now)
+                jobs += [
+                    _Job(name, past, history, changes, give_way)
+                    for history in past.excerpt.object_lifetimes
+                    if history.deletion is None or history.events[-1].position > roster.start
+                ]
+                give_way()
+        for job in jobs:
+            job.waits = {index: names[job.name].with_bookmarks(wait) for index, wait in job.waits.items()}
+        for job, periods in zip(jobs, periods_of_jobs(jobs) if jobs else (), strict=True):
+            entries[job.name] += _entries_of_job(job, periods, roster.start)
     return entries
+
+
+def _known_subjects(name: JobName) -> list[str]:
+    return [name.ref.subject, *(name.only_pods or ())]
+
+
+def _past_of(cluster: Cluster, name: JobName, state: State, now: int) -> PastJob:
+    end = ExcerptBound(now, state.position)
+    excerpt = _ExcerptUpToState(cluster, name.ref, until=end, state=state, pods=name.only_pods)
+    return PastJob(excerpt, last_state=state)
 
 
 def _entries_of_job(job: _Job, periods: JobPeriods, start: int) -> Iterator[Entry]:

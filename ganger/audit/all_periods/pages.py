@@ -143,7 +143,8 @@ def _entries_between(
         yield from sorted((each for each in earlier if _lasts_until(each, period.since_us)), key=_order)
     after = max(after, start)
     while after < last:
-        end = min(Moment(after.position + _POSITIONS_AT_ONCE, LATEST), last)
+        steps = (after.position + 1) // _POSITIONS_AT_ONCE + 1  # the next page finds the same end
+        end = min(Moment(steps * _POSITIONS_AT_ONCE - 1, LATEST), last)
         yield from sorted(shared.entries(after, end, wanted.wants_namespace), key=_order)
         after = end
 

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
+from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
 from ganger.advising.unread_objects import is_pod_list_trustworthy
@@ -51,7 +52,9 @@ def installations_in(state: State) -> list[Installation]:
     ]
 
 
+@lru_cache(maxsize=8192)
 def _is_like_program(name: str) -> bool:
+    """Each past moment and each copy of a State has mostly the same Pods."""
     return looks_like_operator(name) or _OTHER_PROGRAMS.search(name) is not None
 
 
