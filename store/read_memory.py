@@ -88,7 +88,7 @@ class ReadMemory:
         if 0 < index < len(events) and events[index - 1].position + 1 == events[index].position:
             return max(events[index - 1].position, self.log.position_before_start())
         position = search(at)
-        self._note_misses([position], fetch)
+        self._read_block(position // _BLOCK, fetch)  # that costs no more than the search
         return position
 
     def forget(self) -> None:
@@ -100,8 +100,11 @@ class ReadMemory:
         for block in {each // _BLOCK for each in positions}:
             self._misses[block] += 1
             if self._misses[block] == _MISSES_FOR_A_BLOCK:
-                with_next = range(block * _BLOCK, (block + 1) * _BLOCK + 1)
-                self._keep(fetch(each for each in with_next if each not in self._events))
+                self._read_block(block, fetch)
+
+    def _read_block(self, block: int, fetch: _Fetch) -> None:
+        with_next = range(block * _BLOCK, (block + 1) * _BLOCK + 1)
+        self._keep(fetch(each for each in with_next if each not in self._events))
 
     def _keep(self, found: list[CheckedEvent]) -> list[CheckedEvent]:
         for event in found:
