@@ -9,12 +9,9 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from operator import attrgetter
-from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar
+from typing import Any, Final, Protocol, TypeAlias, TypeVar
 
 from ganger.store.chain import CheckedEvent, StoredEvent
-
-if TYPE_CHECKING:
-    from ganger.store.log import EventLog
 
 MAX_BYTES: Final = 32 * 2**20
 """When the lines of the events exceed this, the memory starts anew."""
@@ -30,10 +27,18 @@ _Fetch: TypeAlias = Callable[[Iterable[int]], list[CheckedEvent]]
 _T = TypeVar("_T")
 
 
+class _Log(Protocol):
+    def position_before_start(self) -> int: ...
+
+    def events_with_their_subject(
+        self, names: Sequence[str], *, until: int
+    ) -> Iterator[tuple[str, StoredEvent]]: ...
+
+
 class ReadMemory:
     """The intact events that were read from `log`, and some facts about it."""
 
-    def __init__(self, log: "EventLog") -> None:
+    def __init__(self, log: _Log) -> None:
         self.log = log
         self._events: dict[int, StoredEvent] = {}
         self._in_order: list[StoredEvent] = []
@@ -121,7 +126,7 @@ _MEMORY: Final[ContextVar[ReadMemory | None]] = ContextVar("read_memory", defaul
 
 
 @contextmanager
-def remembering_reads(log: "EventLog") -> Iterator[ReadMemory]:
+def remembering_reads(log: _Log) -> Iterator[ReadMemory]:
     """Within the block, `log` answers this thread from memory where it can. It may not notice a prune."""
     memory = ReadMemory(log)
     token = _MEMORY.set(memory)
@@ -131,7 +136,7 @@ def remembering_reads(log: "EventLog") -> Iterator[ReadMemory]:
         _MEMORY.reset(token)
 
 
-def memory_of(log: "EventLog") -> ReadMemory | None:
+def memory_of(log: _Log) -> ReadMemory | None:
     memory = _MEMORY.get()
     return memory if memory is not None and memory.log is log else None
 
