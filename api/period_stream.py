@@ -17,7 +17,7 @@ from ganger.audit.all_periods.items import PeriodPage
 from ganger.domain.errors import Expired
 from ganger.history.cursors import make_cursor
 from ganger.store.bounded_store import BoundedStore
-from ganger.store.errors import StoreWentBack
+from ganger.store.errors import DamagedEvent, StoreWentBack
 from ganger.store.log import EventLog
 
 POLL_S: Final = 1.0
@@ -83,7 +83,7 @@ class PeriodStreams:
             except TRANSIENT_ERRORS:
                 frames = frames._replace(text=b"")
                 await asyncio.sleep(RETRY_S)
-            except (Expired, StoreWentBack):  # the client connects again, and gets 410 for a lost place
+            except (Expired, StoreWentBack, DamagedEvent):  # the client connects again, and gets the error
                 return
 
     async def _read_in_turn(self, follower: Follower, cursor: str | None) -> _Frames:

@@ -142,6 +142,27 @@ def test_streams_share_a_page_only_for_the_same_query_user_and_rights(api, monke
     assert readers == distinct
 
 
+def test_damaged_event_ends_the_stream_and_is_named(api, follow):
+    cluster, damaged = api.served.cluster, []
+
+    def damage():
+        damaged.append(cluster.position + 1)
+        submit(api, "late")
+        wait(api)
+        with cluster.log.store.write_transaction() as connection:
+            connection.exec_driver_sql(f"UPDATE events SET line = x'7b7d' WHERE position = {damaged[0]}")
+
+    events = follow("", damage)
+
+    assert "late" not in str(brief(items_of(events)))
+    last_id = [each["id"] for each in events if "id" in each][-1]
+    for headers in ({}, STREAM | {"Last-Event-ID": last_id}):
+        code, _, message = api.refused("GET", ROUTE, headers=headers)
+        assert code == 500
+        assert f"position {damaged[0]}" in message
+        assert "`ganger log verify`" in message
+
+
 def test_prune_past_a_follower_ends_its_stream_and_its_cursor(api, follow):
     def overtake():
         submit(api, "late")

@@ -197,6 +197,20 @@ def test_wait_is_examined_only_from_its_last_turn_on(live, read, monkeypatch):
     assert min(positions) > head
 
 
+def test_other_jobs_that_change_nothing_lead_to_few_examinations(live, read, monkeypatch):
+    live.apply(job("a"), job("b"))
+    live.wait(1)
+    live.apply(job("waits"))
+    for number in range(20):
+        live.wait(2)
+        live.apply(pod(f"service-{number}", cpu="10m", restartPolicy="Always"))
+    times, examine = [], waits.examine
+    monkeypatch.setattr(waits, "examine", lambda case: times.append(case.now) or examine(case))
+
+    assert states(read()).count(("waits", "waiting")) == 1
+    assert 3 <= len(times) <= 8
+
+
 def test_new_server_examines_only_the_jobs_that_can_have_an_item(sqlite_store, live, read, examined):
     live.apply(job("done", 50, node="n1"), job("long", node="n2"), group("short", 2)).wait(600)
     cursor = read()["cursor"]

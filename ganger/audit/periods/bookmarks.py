@@ -1,6 +1,7 @@
 """Lets the cutting of a wait go on from what is final (`finality.py`), when the log has grown.
 
 A bookmark has no blockers. So the parts that began before it are *sketches*: only what is final is right.
+So are those that begin after what is final, since no reader gets them yet.
 """
 
 from dataclasses import dataclass, field
@@ -29,6 +30,7 @@ class Bookmark(NamedTuple):
     examined: Moment
     last_event_turn: int
     examinations: int
+    calm_until: int
     looked_at: int | None
     foreign: ForeignTurn | None = None
     is_done: bool = False
@@ -36,20 +38,27 @@ class Bookmark(NamedTuple):
 
 @dataclass
 class Bookmarks:
-    """The latest bookmark in each part of one wait. None lies beyond `final`."""
+    """The latest bookmark in each part of one wait. None lies beyond `final`.
+
+    The examinations beyond it are in `ahead`, by their position and time, since they will be needed again.
+    """
 
     final: Moment
     marks: list[Bookmark] = field(default_factory=list)
+    ahead: dict[Moment, Examination] = field(default_factory=dict)
 
     def before(self, time: int, final: Moment) -> "Bookmarks":
         """Return those from which the parts that begin at a time or later are no sketches."""
-        return Bookmarks(final, [each for each in self.marks if each.parts[-1][0].now < time])
+        marks = [each for each in self.marks if each.parts[-1][0].now < time]
+        return Bookmarks(final, marks, dict(self.ahead))
 
     def is_final(self, moment: Moment) -> bool:
         return moment.position <= self.final.position and moment.now <= self.final.now
 
     def put(self, mark: Bookmark) -> None:
         self.marks[len(mark.parts) - 1 :] = [mark]
+        if self.ahead:
+            self.ahead = {at: each for at, each in self.ahead.items() if at.position > mark.examined.position}
 
 
 def with_cause_only(found: Examination | None) -> Examination | None:

@@ -6,7 +6,8 @@ a cause passes, so these are turns, too:
 - an event of a Pod that comes or goes, if it can reach the present cause (`exposure.py`);
 - the end of a usual delay, if the cause is one that passes with time.
 
-The turns of one burst share an examination: at its last rejection, or else at its end. After
+The turns of one burst share an examination: at its last rejection, or else at its end. If a turn of
+another job has changed nothing, the next such turn is put off until `CALM_US` have passed. After
 `MAX_EXAMINATIONS`, the examinations move apart, so that their number grows only with the logarithm of the
 wait's length. The same holds after `MAX_FOLLOWED_EVENTS`, from where other jobs are not followed.
 """
@@ -37,6 +38,9 @@ from ganger.why.case.case import Case
 from ganger.why.doors.audit import MAX_FOLLOWED_EVENTS
 
 MAX_EXAMINATIONS: Final = 40
+
+CALM_US: Final = 15 * SECOND
+"""In a busy cluster, other jobs cause a turn in each second, for each job that waits."""
 
 _LATE_PAUSE_SHARE: Final = 4
 """Beyond that number, an examination holds for this fraction of the wait so far."""
@@ -89,6 +93,7 @@ class _Appointment(NamedTuple):
     position: int
     turn: Moment
     now: int | None = None
+    is_foreign: bool = False
 
 
 def cut_waits(sweep: Sweep, waits: Iterable[Wait]) -> list[list[WaitPart]]:
@@ -176,6 +181,7 @@ class _Follower:
         self._examined = Moment(wait.first.position - 1, wait.first.now)
         self._last_event_turn = wait.first.now
         self._count = 0
+        self._calm_until = 0
         self._hit: Moment | None = None
         self._has_foreign_turn = False
         self._bookmarks = wait.bookmarks
@@ -228,9 +234,12 @@ class _Follower:
 
     def _take_foreign_turn(self, foreign: ForeignTurn) -> None:
         self._has_foreign_turn = True
-        is_first = self._next is None or foreign.turn.now < self._next.turn.now
-        if is_first and (found := self._appointment_for(foreign.turn)):
-            self._next = found._replace(position=max(found.position, foreign.noticed))
+        is_early = foreign.turn.now < self._calm_until
+        turn = self._put_off(foreign.turn, self._calm_until) if is_early else foreign.turn
+        if turn is None or (self._next is not None and self._next.turn.now <= turn.now):
+            return
+        if found := self._appointment_for(turn):
+            self._next = found._replace(position=max(found.position, foreign.noticed), is_foreign=True)
 
     def stop_listening(self) -> None:
         """Go on with the logged turns alone, since the events of other jobs are too many or damaged."""
@@ -253,7 +262,7 @@ class _Follower:
         self.parts = [WaitPart(first, found, is_sketch=True) for first, found in mark.parts]
         self._cutter = Cutter(self._wait.turns, mark.cutter)
         self._examined, self._last_event_turn = mark.examined, mark.last_event_turn
-        self._count = mark.examinations
+        self._count, self._calm_until = mark.examinations, mark.calm_until
         if mark.is_done:
             return
         self._plan()
@@ -278,6 +287,8 @@ class _Follower:
 
     def _keep(self, appointment: _Appointment) -> None:
         state, case, found = self._examine(appointment)
+        if appointment.is_foreign and is_same_cause(self.parts[-1].examination, found):
+            self._calm_until = appointment.turn.now + CALM_US
         self._note(appointment.turn, found)
         self._cutter.note(found, appointment.turn.position, appointment.position)
         self._state = None
@@ -307,6 +318,7 @@ class _Follower:
             examined=self._examined,
             last_event_turn=self._last_event_turn,
             examinations=self._count,
+            calm_until=self._calm_until,
             looked_at=self._looked_at if self.listens else None,
         )
 
@@ -314,9 +326,18 @@ class _Follower:
         with left_out_if_unreadable():
             state = self._sweep.state_at(at.position)
             case = self._wait.case_in(state, at.now or state.at)
-            found = None if case is None else examine(case)
+            found = None if case is None else self._examine_once(case, at.turn)
             return state, case, found if found is not None and found.explains_wait else None
         return None, None, None
+
+    def _examine_once(self, case: Case, turn: Moment) -> Examination:
+        bookmarks, moment = self._wait.bookmarks, Moment(case.state.position, case.now)
+        if bookmarks is None:
+            return examine(case)
+        found = bookmarks.ahead.get(moment) or examine(case)
+        if not bookmarks.is_final(turn):
+            bookmarks.ahead[moment] = found
+        return found
 
     def _note(self, turn: Moment, found: Examination | None) -> None:
         """Begin a part at `turn` if the cause is new."""
@@ -331,7 +352,9 @@ class _Follower:
                 return
         elif parts:
             self._end_search(turn.now)
-        parts.append(WaitPart(turn, found))
+        bookmarks = self._wait.bookmarks
+        is_ahead = bookmarks is not None and not bookmarks.is_final(turn)
+        parts.append(WaitPart(turn, found, is_sketch=is_ahead and bool(parts)))
 
     def _end_search(self, until: int) -> None:
         if self._search is not None:
@@ -387,9 +410,9 @@ class _Follower:
         wait = self._wait
         if self._count >= MAX_EXAMINATIONS and (paused := self._end_of_pause()) > turn.now + BURST_US:
             self.parts[-1].doubt = Doubt.MANY_TURNS
-            if paused + BURST_US >= wait.until:
+            if (later := self._put_off(turn, paused)) is None:
                 return None
-            turn = Moment(min(max(self._sweep.times.position_at(paused), turn.position), wait.last), paused)
+            turn = later
         settled = turn.now + BURST_US
         end = min(max(self._sweep.times.position_at(settled), turn.position), wait.last)
         own = (each for each in wait.turns.events_in(turn.position - 1, end) if each.at >= settled - BURST_US)
@@ -401,6 +424,12 @@ class _Follower:
         if self._sweep.cluster.state.is_observe_only:
             end = min(max(end, self._lists.end_at(self._time_of(turn.position))), wait.last)
         return _Appointment(end, turn)
+
+    def _put_off(self, turn: Moment, time: int) -> Moment | None:
+        """Return a turn as if it came at a later time; None if the wait is no longer than that."""
+        if time + BURST_US >= self._wait.until:
+            return None
+        return Moment(min(max(self._sweep.times.position_at(time), turn.position), self._wait.last), time)
 
     def _end_of_pause(self) -> int:
         return self._examined.now + (self._examined.now - self._wait.first.now) // _LATE_PAUSE_SHARE
