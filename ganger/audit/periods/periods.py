@@ -83,16 +83,12 @@ class Period:
 
 
 class JobPeriods(NamedTuple):
-    """The periods of a job up to the time `now`. They follow each other without a gap, until its `end`.
-
-    Periods that were found in hindsight have those `as_seen` at the time, if these differ.
-    """
+    """The periods of a job up to the time `now`. They follow each other without a gap, until its `end`."""
 
     state: LifeState
     periods: Sequence[Period]
     now: int
     end: Moment | None = None
-    as_seen: "JobPeriods | None" = None
 
     def length(self, period: Period) -> int:
         return max((self.now if period.until is None else period.until) - period.since, 0)
@@ -110,14 +106,9 @@ class JobPeriods(NamedTuple):
 
 
 def periods_of_job(excerpt: Excerpt, history: ObjectLife, life: JobLife) -> JobPeriods:
-    """Return the periods that the story of one object of an excerpt tells, in hindsight."""
-    changes, revised = ChangeRanges(excerpt.cluster, excerpt.last_position), life.in_hindsight()
-    is_revised = _steps_of(revised.standings) != _steps_of(life.standings)
-    lives = [revised, life] if is_revised else [life]
-    told, *seen = periods_of_jobs(
-        [JobOutline(excerpt, history, each, changes, MAX_EXAMINED_WAITS) for each in lives]
-    )
-    return told._replace(as_seen=next(iter(seen), None))
+    """Return the periods of one object of an excerpt, for its story."""
+    changes = ChangeRanges(excerpt.cluster, excerpt.last_position)
+    return periods_of_jobs([JobOutline(excerpt, history, life, changes, MAX_EXAMINED_WAITS)])[0]
 
 
 def periods_of_jobs(jobs: Sequence["JobOutline"]) -> list[JobPeriods]:

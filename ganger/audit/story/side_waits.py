@@ -57,11 +57,12 @@ class SideWaits:
 
     def add_refusal(self, number: int) -> None:
         run, wait = self._runs[number], self._open
-        found = self._examine(run)
+        around = self._job.period_at(run.first.position) if self._job.periods else None
+        is_suspended = around is not None and around.activity is PeriodActivity.SUSPENDED
+        found = None if is_suspended else self._examine(run)
         if found is None and not run.is_scheduler_or_queue_refusal:
             return
         period = Period(PeriodActivity.WAITING, run.first.position, run.first.at, None, found)
-        around = self._job.period_at(period.position) if self._job.periods else None
         new = StoryWait(period, [run], pending_pods=self._endings.pending[number])
         new.is_spare = (
             around is not None

@@ -21,17 +21,17 @@ _WORDS: Final = {
 
 def describe_standing(past: PastJob, life: ObjectLife, audience: Audience) -> str:
     """Return the words that follow the job's name, such as `is waiting: CAUSE`."""
-    whole = past.job_life(life)
-    if whole.state is LifeState.WAITING:
+    state = past.periods_of(life).state
+    if state is LifeState.WAITING:
         cause, is_stuck = past.present_cause()
         summary = None if cause is None else cause.summary
         return _with_cause("cannot start" if is_stuck else "is waiting", summary, audience)
-    if whole.state is LifeState.FAILED:
+    if state is LifeState.FAILED:
         runs, _ = past.runs_and_steps_of(life)
         end = final_event(runs, life.deletion)
         last_run = next((run for run in runs if run.first == end != life.deletion), None)
         return _with_cause("failed", _cause_of_failure(past, life, last_run), audience)
-    return _WORDS[whole.state]
+    return _WORDS[state]
 
 
 def _with_cause(words: str, cause: Phrase | None, audience: Audience) -> str:

@@ -100,7 +100,7 @@ def _life_of_newest(
     job = past.periods_of(past.excerpt.object_lifetimes[-1])
     for period in job.periods:
         on_blockers(period.blockers)
-    return render_life(job.as_seen or job, audience)
+    return render_life(job, audience)
 
 
 def _recording_gap_items(past: PastJob) -> Iterator[StoryItem]:

@@ -11,6 +11,7 @@ from ganger.audit.periods.periods import JobPeriods
 from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.interpreting.describing.stop_words import how_often
+from ganger.interpreting.workloads.lives.activity import Activity
 from ganger.interpreting.workloads.lives.ending import LifeState
 from ganger.interpreting.workloads.lives.runs import JobLife, SteadyPeriod, length_of
 
@@ -33,7 +34,8 @@ def summarize_life(job: JobPeriods, life: JobLife, *, known_since: int | None = 
     ran = known.length_of(PeriodActivity.RUNNING)
     if known_since is not None and waited + ran < SECOND:
         return
-    runs = life.runs()
+    runs = life.as_seen().runs() or life.runs()  # a run without a length is no period
+    life = life.as_seen()
     is_waiting = job.state is LifeState.WAITING
     if life.started is not None and not runs and not is_waiting:
         yield "It started, but the log shows no time in which all its Pods ran"
@@ -44,7 +46,9 @@ def summarize_life(job: JobPeriods, life: JobLife, *, known_since: int | None = 
     starts = sum(run.ended >= begin for run in runs)
     run = _describe_run(ran, starts, is_running=job.state is LifeState.RUNNING)
     first, last = job.periods[0].activity, job.periods[-1].activity
-    waited_after_run = first is PeriodActivity.RUNNING or last is PeriodActivity.WAITING
+    was_taken_down = any(each.activity is Activity.LACKS_PODS for each in waits[-1:])
+    ends_in_wait = last is PeriodActivity.WAITING and not was_taken_down
+    waited_after_run = first is PeriodActivity.RUNNING or ends_in_wait
     if is_waiting or (run and wait and waited_after_run):
         clauses = [run, wait]
     elif known_since is not None:  # it may have waited and run before the log began
@@ -84,9 +88,12 @@ def _parts_of_wait(
     after_stops = sum(max(min(end, now) - max(since, begin), 0) for since, end in life.waits_after_stops())
     if after_stops >= SECOND:
         parts.append(_Part(after_stops, "after it was stopped", "after it was stopped"))
-    again = length_of((each for each in waits if each.until > (life.started or LATEST)), now) - after_stops
+    later = [each for each in waits if each.until > (life.started or LATEST)]
+    again = length_of(later, now) - after_stops
     if again >= max(notable, _USUAL_STARTUP_US):
         words = "more after its first start" if after_stops >= SECOND else "after its first start"
+        if after_stops < SECOND and all(each.activity is Activity.LACKS_PODS for each in later):
+            words = "for missing Pods"
         parts.append(_Part(again, words, words))
     return parts
 

@@ -311,7 +311,7 @@ def test_ending_stays_in_the_list_if_the_gang_gets_a_second_round(live):
     assert [each[2:] for each in whole] == [("running", "running"), ("succeeded", None)] * 2
 
 
-def test_slow_teardown_is_a_wait_in_the_periods_but_not_in_the_text(live):
+def test_slow_teardown_is_the_same_wait_in_the_periods_and_in_the_text(live):
     live.apply(*gang("g", 1)).wait(600)
     live.delete("Pod/default/g-0", grace=0).wait(60)
     sent = listed(live)
@@ -321,7 +321,9 @@ def test_slow_teardown_is_a_wait_in_the_periods_but_not_in_the_text(live):
 
     assert listed(live)[:-1] == sent
     assert [each.activity for each in story.life.periods] == ["running", "waiting"]
-    assert not [each.text for each in story.items if "waited" in each.text]
+    assert (story.life.waited_seconds, story.life.ran_seconds) == (60, 600)
+    assert story.summary == "was deleted.\nIt ran for 10m, and waited 1m for missing Pods"
+    assert story.items[-2].text.endswith("waited 1m. Cause at the time: it has no Pods left")
 
 
 def test_prompt_start_is_not_examined(sqlite_store, examined):

@@ -40,6 +40,18 @@ def test_the_summary_of_a_story(log, name, job, words):
     assert words in log(name).story(job).summary
 
 
+@pytest.mark.parametrize(("job", "state"), [("job/susp2", "suspended"), ("job/fg", "deleted")])
+def test_a_teardown_in_a_gap_of_the_record_is_no_wait(log, job, state):
+    story = log("gap").story(job)
+    activities = [each.activity for each in story.life.periods]
+    assert (story.life.state, activities[:2], activities.count("waiting")) == (
+        state,
+        ["waiting", "running"],
+        1,
+    )
+    assert sum("waited" in each.text for each in story.items) == 1
+
+
 @pytest.mark.parametrize(
     ("name", "job", "has_started", "stops"),
     [

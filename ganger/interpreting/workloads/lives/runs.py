@@ -119,17 +119,16 @@ class JobLife(NamedTuple):
         waits = takewhile(lambda each: each.is_wait, reversed(self.periods))
         return min((each.since for each in waits), default=None)
 
-    def in_hindsight(self) -> "JobLife":
-        """Return this life with the standings that its periods and its ending show today."""
-        ended = LATEST if self.ending is None else self.ending.at
-        standings = [
-            Standing(each.since, each.activity)
-            for each in self.periods
-            if each.since < min(each.until, ended)
+    def as_seen(self) -> "JobLife":
+        """Return this life with the periods of its standings, which are those of a story."""
+        ends = [*(each.since for each in self.standings[1:]), LATEST]
+        periods = [
+            SteadyPeriod(
+                each.since, until, Activity.IDLE if each.ending else each.activity, each.size, each.is_partial
+            )
+            for each, until in zip(self.standings, ends, strict=False)
         ]
-        if self.ending is not None and self.periods:
-            standings.append(Standing(max(ended, self.periods[0].since), Activity.IDLE, self.ending.state))
-        return self._replace(standings=standings)
+        return self._replace(periods=periods)
 
     def runs(self) -> list[Run]:
         runs: list[Run] = []
@@ -266,7 +265,7 @@ def job_life(
     for at, change in _in_order(changes, created, started_by, None if reported is None else reported.at):
         sweep.add_period(at, change)
         standings.append(sweep.standing(reported))
-    return life._replace(standings=list(settled_standings(standings)))
+    return life._replace(standings=list(settled_standings(standings, pods)))
 
 
 def _in_order(
@@ -413,7 +412,8 @@ class _Sweep:
         """Return how the job stands in the last period so far."""
         last = self._periods[-1]
         ending = self._ending(reported if reported is not None and reported.at <= last.since else None)
-        return Standing(last.since, last.activity, None if ending is None else ending.state)
+        state = None if ending is None else ending.state
+        return Standing(last.since, last.activity, state, last.size, last.is_partial)
 
     @property
     def _demand(self) -> DatedDemand:
