@@ -321,3 +321,21 @@ def test_python_lists_a_file_to_its_end():
             assert own[-1].state == life.state
 
     assert "PodGroup/research/llama-pretrain" in {each.job for each in items}
+
+
+def test_item_keeps_its_uid_and_labels_when_the_group_comes_late(live, read):
+    live.apply(with_metadata(job("g-0", group="g"), labels={"of": "pod"}))
+    first = read()
+    live.apply(with_metadata(group("g", 1), labels={"of": "group"}))
+
+    sent = first["items"] + read(f"cursor={first['cursor']}")["items"]
+
+    identities = [[(each["uid"], each["labels"]) for each in items] for items in (sent, read()["items"])]
+    assert identities[0] == identities[1]
+    assert [each["labels"] for each in sent] == [{"of": "pod"}, {"of": "group"}]
+
+
+def test_group_that_follows_its_pods_at_once_gives_its_labels(live, read):
+    live.apply(job("g-0", group="g")).wait(2).apply(with_metadata(group("g", 1), labels={"of": "group"}))
+
+    assert states(read("labelSelector=of%3Dgroup")) == [("g", "waiting"), ("g", "running")]

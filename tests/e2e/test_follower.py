@@ -1,5 +1,6 @@
 """The table of `examples/follower.py` equals the lives of its jobs, through kills of servers and follower."""
 
+import os
 import sqlite3
 import subprocess
 import sys
@@ -11,6 +12,8 @@ from support.commands.serving import serving
 from support.objects.build import group, node, pod
 from support.paths import REPO
 from support.running.api_world import GANGER_V1, GROUPS, NODES, PODS
+from support.running.live_cluster import Live
+from support.stores.empty_store import open_new_store
 from support.stores.waiting import wait_for
 
 pytestmark = pytest.mark.slow
@@ -54,9 +57,13 @@ class Portal:
         return [self.life(uid)["state"] for uid in self.names_by_uid]
 
     def rows(self, query):
-        with closing(sqlite3.connect(self._folder / "jobs.db")) as database:
-            has_tables = database.execute("SELECT 1 FROM sqlite_master WHERE name = 'place'").fetchone()
-            return database.execute(query).fetchall() if has_tables else []
+        return rows_in(self._folder, query)
+
+
+def rows_in(folder, query):
+    with closing(sqlite3.connect(folder / "jobs.db")) as database:
+        has_tables = database.execute("SELECT 1 FROM sqlite_master WHERE name = 'place'").fetchone()
+        return database.execute(query).fetchall() if has_tables else []
 
 
 @pytest.mark.parametrize("servers", [1, 2], ids=["sqlite", "two-on-postgresql"])
@@ -95,3 +102,23 @@ def test_table_equals_the_lives_of_its_jobs(tmp_path, request, servers):
             (each["position"], each["activity"], each["since"], (each["cause"] or {}).get("code"))
             for each in life["periods"]
         ]
+
+
+def test_tenant_gets_one_row_for_a_gang_whose_group_comes_late(tmp_path):
+    with closing(open_new_store(tmp_path / "ganger.db")) as store:
+        live = Live(store).apply(pod("g-0", group="g"), pod("other", namespace="theirs")).wait(60)
+        live.apply(group("g", 2)).wait(60).delete("Pod/default/g-0", "PodGroup/default/g", grace=0)
+        live.wait(60).apply(node("n"))
+    token = "a" * 32
+    (tmp_path / "tokens.yaml").write_text(f"tokens: [{{user: ada, token: {token}, namespaces: [default]}}]")
+    with ExitStack() as stack:
+        server = stack.enter_context(serving(tmp_path, "--read-only", "--auth", "tokens.yaml"))
+        command = [sys.executable, REPO / "examples/follower.py", "jobs.db", "", f"{server.url}/"]
+        follower = subprocess.Popen(command, cwd=tmp_path, env=os.environ | {"GANGER_TOKEN": token})
+        stack.enter_context(follower)
+        stack.callback(follower.kill)
+        wait_for(lambda: rows_in(tmp_path, "SELECT * FROM periods WHERE state = 'deleted'"))
+
+    assert rows_in(tmp_path, "SELECT job, state, since FROM jobs") == [
+        ("PodGroup/default/g", "deleted", "2026-01-01T00:02:00.000000Z")
+    ]

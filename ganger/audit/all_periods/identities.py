@@ -9,8 +9,10 @@ import msgspec
 
 from ganger.domain import events as ev
 from ganger.domain.kube.phrase import Ref
+from ganger.domain.state.stored_manifests import parse_time_or
 from ganger.history.followed_pods import decode_in_order
 from ganger.history.lives import ObjectLife, log_subject_of_job
+from ganger.interpreting.workloads.lives.standings import HINDSIGHT_US
 
 
 class Identity(NamedTuple):
@@ -19,6 +21,7 @@ class Identity(NamedTuple):
     position: int
     uid: str | None
     labels: dict[str, str]
+    created: int = 0
 
 
 class _Owner(msgspec.Struct):
@@ -29,6 +32,7 @@ class _Owner(msgspec.Struct):
 
 class _Metadata(msgspec.Struct, rename="camel"):
     uid: str | None = None
+    creation_timestamp: str | None = None
     labels: dict[str, str] | None = None
     owner_references: list[_Owner] | None = None
 
@@ -38,14 +42,21 @@ class _Manifest(msgspec.Struct):
 
 
 class Identities:
-    """The versions of a job's own object. If the log lacks that, the first of its Pods stands for it."""
+    """The versions of a job's own object. While the job lacks that, the first of its Pods stands for it."""
 
     def __init__(self, job: Ref, history: ObjectLife) -> None:
+        self._job = job
+        self._history = history
         self._versions = list(_versions_of(job, history)) or [_of_first_pod(job, history)]
 
     def at(self, position: int) -> Identity:
-        """Return the version at a position, or else the first."""
-        return self._versions[max(bisect(self._versions, position, key=attrgetter("position")) - 1, 0)]
+        """Return the version at a position. An object that was created soon enough counts before, too."""
+        if known := bisect(self._versions, position, key=attrgetter("position")):
+            return self._versions[known - 1]
+        events, first = self._history.events, self._versions[0]
+        last = events[max(bisect(events, position, key=attrgetter("position")) - 1, 0)]
+        is_late = first.created > last.at + HINDSIGHT_US  # readers may have the item already
+        return _of_first_pod(self._job, self._history) if is_late else first
 
 
 def _versions_of(job: Ref, history: ObjectLife) -> Iterator[Identity]:
@@ -58,7 +69,9 @@ def _versions_of(job: Ref, history: ObjectLife) -> Iterator[Identity]:
         else:
             is_own = change.key == job.key
         if is_own and isinstance(change.object, msgspec.Raw):
-            yield Identity(event.position, history.uid, _metadata_of(change.object).labels or {})
+            metadata = _metadata_of(change.object)
+            created = min(parse_time_or(metadata.creation_timestamp, event.at), event.at)
+            yield Identity(event.position, history.uid, metadata.labels or {}, created)
 
 
 def _of_first_pod(job: Ref, history: ObjectLife) -> Identity:
