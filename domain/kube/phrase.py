@@ -74,7 +74,19 @@ class RefList(msgspec.Struct, frozen=True):
         return cls(tuple(map(Ref.parse, subjects)))
 
 
-Phrase: TypeAlias = tuple[str | Ref | Private | RefList, ...]
+class ForExisting(msgspec.Struct, frozen=True):
+    """Advice for objects that exist, such as `, and submit it again`, and the text if they do not.
+
+    With `is_about_pods`, these objects are the Pods that the remedy recreates, and not its subjects.
+    """
+
+    text: str
+    otherwise: str = ""
+    is_about_pods: bool = False
+
+
+Part: TypeAlias = str | Ref | Private | RefList | ForExisting
+Phrase: TypeAlias = tuple[Part, ...]
 """Parts that are joined without a gap. A message of another program is never a part."""
 
 
@@ -107,9 +119,11 @@ class Audience(NamedTuple):
         """Return `Kind/namespace/name`, with the names replaced by `***` if this reader may not see it."""
         return subject if self.sees(subject) else mask_namespace_and_name(subject)
 
-    def _render_part(self, part: str | Ref | Private | RefList) -> str:
+    def _render_part(self, part: Part) -> str:
         if isinstance(part, str):
             return part
+        if isinstance(part, ForExisting):
+            return part.text
         if isinstance(part, Private):
             return part.text if self.sees(part.about.subject) else part.otherwise
         if isinstance(part, RefList):

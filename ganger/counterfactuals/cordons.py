@@ -248,7 +248,7 @@ def _toleration_remedy(taints: Sequence[Taint], waiting: Sequence[Pod]) -> Remed
     added = dict.fromkeys(taint for pod in pods for taint in untolerated_taints(pod))
     every = ", ".join(map(format_taint, added))
     words = f"add {by_count(len(added), 'a toleration', 'tolerations')} for {every} to"
-    return remedy_naming_pods(Remedy(kind=Fix.TOLERATE, phrase=(words,), edits=edits, after=every), pods)
+    return remedy_naming_pods(Remedy(kind=Fix.TOLERATE, action=words, edits=edits, after=every), pods)
 
 
 def add_toleration(taint: Taint, spec: Manifest) -> None:

@@ -387,7 +387,10 @@ def _delete_jobs_remedy(context: SearchContext, units: Sequence[_RunningJob]) ->
 
 
 def deletion_remedy(others: Sequence[Ref], edits: Iterable[Edit]) -> Remedy:
-    phrase = ("delete ", *join_first_few((ref,) for ref in others))
     return Remedy(
-        kind=Fix.DELETE, phrase=phrase, edits=tuple(edits), subjects=tuple(ref.subject for ref in others)
+        kind=Fix.DELETE,
+        action="delete ",
+        target=join_first_few((ref,) for ref in others),
+        edits=tuple(edits),
+        subjects=tuple(ref.subject for ref in others),
     )

@@ -56,5 +56,5 @@ def _recreating_only(context: SearchContext, proved: Remedy, pods: Sequence[Pod]
     (edit,) = proved.edits
     assert isinstance(edit, RecreateObjects)
     edits = (context.recreate_pods_edit(pods, edit.rewrite),)
-    unnamed = replace(proved, phrase=proved.phrase[:1], edits=edits, subjects=(), misplaces=False)
+    unnamed = replace(proved, edits=edits, subjects=(), misplaces=False)
     return remedy_naming_pods(unnamed, pods)

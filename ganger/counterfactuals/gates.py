@@ -17,7 +17,7 @@ from ganger.domain.kube.wording import by_count, count_noun, first_few, format_p
 from ganger.domain.objects import POD_GROUP, Group
 from ganger.domain.queue.queue import OWN_PLUGIN, Lane
 from ganger.interpreting.findings.edits import ChangeObject, Manifest, PutObject
-from ganger.interpreting.findings.finding import Fix, Remedy
+from ganger.interpreting.findings.finding import RECREATE, Fix, Remedy
 
 _MAX_NEW_PODS = 256
 
@@ -46,7 +46,7 @@ def _remove_gates_remedy(context: SearchContext) -> Remedy | None:
     words = f"remove the scheduling {which} {first_few(gates)} from"
     edits = tuple(ChangeObject("Pod", pod.key, _remove_gates) for pod in gated)
     return remedy_naming_pods(
-        Remedy(kind=Fix.REMOVE_GATES, phrase=(words,), edits=edits, before=", ".join(gates)), gated
+        Remedy(kind=Fix.REMOVE_GATES, action=words, edits=edits, before=", ".join(gates)), gated
     )
 
 
@@ -157,7 +157,10 @@ def _same_scheduler_remedy(context: SearchContext) -> Remedy | None:
 
     return Remedy(
         kind=Fix.AGREE,
-        phrase=(f"recreate {format_pod_names(foreign)} with schedulerName {scheduler}",),
+        phrase=(
+            RECREATE,
+            f"{format_pod_names(foreign)} with schedulerName {scheduler}",
+        ),
         edits=(context.recreate_pods_edit(foreign, set_scheduler),),
         subjects=tuple(pod.subject for pod in foreign),
     )

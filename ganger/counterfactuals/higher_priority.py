@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from ganger.counterfactuals.protected_pods import HIGHEST_USER_PRIORITY
 from ganger.counterfactuals.search_context import SearchContext, leave_unchanged, remedy_naming_pods
 from ganger.counterfactuals.trials import Prover
+from ganger.domain.kube.phrase import ForExisting
 from ganger.domain.objects import PREEMPT_LOWER
 from ganger.domain.state.labelled_manifests import is_derived_from_labels
 from ganger.interpreting.describing.figures import format_subject
@@ -97,7 +98,7 @@ def _priority_remedy(context: SearchContext, classes: Sequence[_PriorityClass], 
         words = f"use PriorityClass {chosen.name}, which may preempt, in" if chosen.known else words
     remedy = Remedy(
         kind=Fix.RAISE_PRIORITY,
-        phrase=(words,),
+        action=words,
         edits=(*creation, recreated),
         subjects=(context.entity.name,),
         before=str(context.entity.priority),
@@ -108,12 +109,12 @@ def _priority_remedy(context: SearchContext, classes: Sequence[_PriorityClass], 
     where = f"{format_subject(context.entity.name)} and all its members"
     if is_derived_from_labels(context.stored(context.entity.kind, context.entity.key)):
         where = "its Pods"
-    whole = f" {where}, and create them again"
-    return replace(remedy, phrase=(words, whole), pods=tuple(pod.key for pod in context.waiting_pods))
+    remedy = remedy.reworded(words, (f" {where}",), (ForExisting(", and create them again"),))
+    return replace(remedy, pods=tuple(pod.key for pod in context.waiting_pods))
 
 
 def higher_priority_text_prefix(existing: str, value: int) -> str:
-    """Return the start of the advice to raise the priority; the caller appends the Pods or template."""
+    """Return the action of the advice to raise the priority. Its target is the Pods or the template."""
     if existing:
         return f"set a higher priority, such as PriorityClass {existing}, in"
     return f"create a PriorityClass with value {value}, and use it in"

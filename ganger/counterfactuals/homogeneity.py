@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterable, Iterator
 from ganger.counterfactuals.node_labels import label_nodes_remedy
 from ganger.counterfactuals.search_context import SearchContext, manifest_subject
 from ganger.counterfactuals.trials import Prover
+from ganger.domain.kube.phrase import Phrase, join_phrases
 from ganger.domain.kube.wording import by_count, first_few, format_pod_names
 from ganger.domain.objects import POD_GROUP, Group, Pod
 from ganger.domain.queue.queue import LastOutcome
@@ -16,7 +17,7 @@ from ganger.domain.scheduling.homogeneity import (
 from ganger.explaining.members_that_differ import bound_pods_by_domain, differing_groups, differing_pods
 from ganger.explaining.topology_domains import domain_noun
 from ganger.interpreting.findings.edits import DeleteObject, Manifest, RecreateObjects, Rewrite
-from ganger.interpreting.findings.finding import Fix, Remedy
+from ganger.interpreting.findings.finding import RECREATE, Fix, Remedy
 
 
 def search_mismatch_fixes(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
@@ -66,7 +67,10 @@ def _remedies_for_forbidden_children(context: SearchContext) -> Iterator[Remedy]
     if changes and (recreated := context.recreate_entity_edit(correct_group)) is not None:
         yield Remedy(
             kind=Fix.AGREE,
-            phrase=(f"recreate the tree of {root.kind} {root.key} with {', and '.join(changes)}",),
+            phrase=(
+                RECREATE,
+                f"the tree of {root.kind} {root.key} with {', and '.join(changes)}",
+            ),
             edits=(recreated,),
             subjects=tuple(basic | single | of_other_workloads),
         )
@@ -100,14 +104,12 @@ def _recreate_pods_remedy(context: SearchContext, root: Group, pods: list[Pod]) 
     waiting = [pod for pod in pods if pod.node is None]
     running = [pod for pod in pods if pod.node is not None]
     scheduler = context.waiting_pods[0].spec.scheduler
-    parts = []
+    parts: list[Phrase] = []
     if waiting:
-        parts.append(
-            f"recreate {format_pod_names(waiting)} with "
-            f"{_describe_priority_and_scheduler(context, root, waiting, scheduler)}"
-        )
+        values = _describe_priority_and_scheduler(context, root, waiting, scheduler)
+        parts.append((RECREATE, f"{format_pod_names(waiting)} with {values}"))
     if running:
-        parts.append(f"delete {format_pod_names(running)}, which {by_count(len(running), 'runs', 'run')}")
+        parts.append((f"delete {format_pod_names(running)}, which {by_count(len(running), 'runs', 'run')}",))
 
     def match_root(pod: Manifest) -> None:
         _set_priority_class(pod, _priority_class_name_of(context, root))
@@ -116,7 +118,7 @@ def _recreate_pods_remedy(context: SearchContext, root: Group, pods: list[Pod]) 
     recreated = (context.recreate_pods_edit(waiting, match_root),) if waiting else ()
     return Remedy(
         kind=Fix.AGREE,
-        phrase=(", and ".join(parts),),
+        phrase=join_phrases(parts, ", and "),
         edits=(*recreated, *(DeleteObject("Pod", pod.key) for pod in running)),
         subjects=tuple(pod.subject for pod in pods),
     )
@@ -177,7 +179,10 @@ def _recreate_groups_remedies(context: SearchContext, root: Group, odd: list[Gro
     what = "the whole tree" if not leaves else "its Pods" if len(odd) == 1 else "their Pods"
     yield Remedy(
         kind=Fix.AGREE,
-        phrase=(f"recreate {names} and {what} with {_describe_priority_class(context, root)}",),
+        phrase=(
+            RECREATE,
+            f"{names} and {what} with {_describe_priority_class(context, root)}",
+        ),
         edits=(recreated,),
         subjects=tuple(group.subject for group in odd),
     )

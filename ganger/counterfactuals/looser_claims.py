@@ -11,6 +11,7 @@ from ganger.counterfactuals.trials import Prover
 from ganger.domain.devices.device_objects import DeviceObjects
 from ganger.domain.devices.resource_claims import ClaimedDevices, RequestFacts
 from ganger.domain.kube.kinds import RESOURCE_CLAIM, RESOURCE_CLAIM_TEMPLATE
+from ganger.domain.kube.phrase import ForExisting, Phrase
 from ganger.domain.kube.taints import (
     NO_EXECUTE,
     NO_SCHEDULE,
@@ -23,7 +24,7 @@ from ganger.domain.kube.taints import (
 )
 from ganger.domain.kube.wording import count_noun, first_few, format_pod_names
 from ganger.interpreting.findings.edits import DeleteObject, Edit, Manifest, RecreateObjects, Rewrite
-from ganger.interpreting.findings.finding import Remedy
+from ganger.interpreting.findings.finding import RECREATE, Remedy
 from ganger.interpreting.findings.remedy_kinds import Fix, RemedyKind
 
 _MAX_SPECS = 4
@@ -37,7 +38,7 @@ class _EqualClaims(NamedTuple):
     spec: ClaimedDevices
     objects: tuple[tuple[str, str], ...]
     users: tuple[Edit, ...]
-    users_text: str
+    users_text: Phrase
 
     @property
     def requests(self) -> list[RequestFacts]:
@@ -46,7 +47,7 @@ class _EqualClaims(NamedTuple):
     def recreate_remedy(self, kind: RemedyKind, how: str, rewrite: Rewrite) -> Remedy:
         return Remedy(
             kind=kind,
-            phrase=(f"recreate {first_few(map(' '.join, self.objects))} {how}{self.users_text}",),
+            phrase=(RECREATE, f"{first_few(map(' '.join, self.objects))} {how}", *self.users_text),
             edits=(RecreateObjects((), self.objects, rewrite), *self.users),
             subjects=tuple(map("/".join, self.objects)),
         )
@@ -95,7 +96,7 @@ def _waiting_claims_by_spec(context: SearchContext) -> Iterator[_EqualClaims]:
 
 def _template_user_edits_and_text(
     context: SearchContext, objects: tuple[tuple[str, str], ...]
-) -> tuple[tuple[Edit, ...], str]:
+) -> tuple[tuple[Edit, ...], Phrase]:
     """Return the edits that recreate the Pods or groups using the claim templates, and their description.
 
     A changed template affects only Pods and groups that are created afterwards.
@@ -103,16 +104,14 @@ def _template_user_edits_and_text(
     templates = {key.partition("/")[2] for kind, key in objects if kind == RESOURCE_CLAIM_TEMPLATE.name}
     of_group = any(entry.template in templates for group in context.groups for entry in group.entries)
     if of_group and (recreated := context.recreate_entity_edit(leave_unchanged)) is not None:
-        return (
-            recreated,
-        ), f", then recreate {context.entity.kind} {context.entity.key} with all its members"
+        step = f", then recreate {context.entity.kind} {context.entity.key} with all its members"
+        return (recreated,), (step,)
     if pods := [
         pod for pod in context.waiting_pods if any(one.template in templates for one in pod.spec.entries)
     ]:
-        return (
-            context.recreate_pods_edit(pods, leave_unchanged),
-        ), f", then recreate {format_pod_names(pods)}"
-    return (), ""
+        again = ForExisting(f", then recreate {format_pod_names(pods)}", is_about_pods=True)
+        return (context.recreate_pods_edit(pods, leave_unchanged),), (again,)
+    return (), ()
 
 
 def _lower_device_count_remedy(claims: _EqualClaims, request: str, count: int, by: int) -> Remedy:

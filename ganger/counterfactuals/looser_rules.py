@@ -16,7 +16,7 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.objects import Group
 from ganger.domain.state.gating import has_rules_of_ganger_schedule
 from ganger.interpreting.findings.edits import Edit, Manifest
-from ganger.interpreting.findings.finding import Fix, Remedy
+from ganger.interpreting.findings.finding import RECREATE, Fix, Remedy
 from ganger.interpreting.findings.remedy_kinds import RemedyKind
 
 
@@ -65,7 +65,10 @@ def _drop_topology_remedies(context: SearchContext) -> Iterator[tuple[Remedy, tu
                 what = describe_recreated_group(context, group)
                 candidate = Remedy(
                     kind=Fix.DROP_PLACEMENT,
-                    phrase=(f"recreate {what} without its topology constraint ({group.topology_key})",),
+                    phrase=(
+                        RECREATE,
+                        f"{what} without its topology constraint ({group.topology_key})",
+                    ),
                     edits=(recreated,),
                     subjects=(group.subject,),
                     before=group.topology_key,
@@ -98,7 +101,7 @@ def _drop_pod_rule_remedies(context: SearchContext) -> Iterator[tuple[Remedy, tu
         if pods:
             remedy = Remedy(
                 kind=rule.kind,
-                phrase=(f"remove the {rule.name} from",),
+                action=f"remove the {rule.name} from",
                 edits=(context.recreate_pods_edit(pods, rule.drop),),
                 before=rule.name,
                 condition=rule.condition,
@@ -194,11 +197,9 @@ def search_selector_fix(context: SearchContext, prover: Prover) -> Iterator[Reme
     if not changes or any(equals_requirement(*each) in changes for each in context.imposed):
         return
     old, new = selector_text(tuple(changes)), selector_text(tuple(filter(None, changes.values())))
-    remedy = Remedy(kind=Fix.DROP_PLACEMENT, phrase=(f"remove {old} from",), before=old)
+    remedy = Remedy(kind=Fix.DROP_PLACEMENT, action=f"remove {old} from", before=old)
     if any(changes.values()):
-        remedy = Remedy(
-            kind=Fix.CORRECT_VALUE, phrase=(f"replace {old} with {new} in",), before=old, after=new
-        )
+        remedy = Remedy(kind=Fix.CORRECT_VALUE, action=f"replace {old} with {new} in", before=old, after=new)
     pods = [pod for pod in context.waiting_pods if pod.spec.shape in shapes]
     edits = (context.recreate_pods_edit(pods, partial(_replace_node_requirements, changes)),)
     if (proved := prover.prove(remedy_naming_pods(replace(remedy, edits=edits), pods))) is not None:

@@ -6,11 +6,12 @@ from functools import partial
 
 from ganger.counterfactuals.search_context import SearchContext
 from ganger.counterfactuals.trials import Prover
+from ganger.domain.kube.phrase import Phrase
 from ganger.domain.kube.wording import first_few
 from ganger.domain.objects import POD_GROUP, Group
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.edits import ChangeObject, Edit, Manifest
-from ganger.interpreting.findings.finding import Fix, Remedy
+from ganger.interpreting.findings.finding import RECREATE, Fix, Remedy
 
 _FIELDS = {POD_GROUP: "minCount", "CompositePodGroup": "minGroupCount"}
 _MAX_GROUPS = 8
@@ -41,10 +42,11 @@ def _lower_minimum_remedy(context: SearchContext, group: Group, by: int) -> Reme
     minimum = group.min_count - by
     field = _FIELDS[group.kind]
     alone = len(context.groups) == 1
-    what = f"lower {field}" if alone else f"lower {field} of {group.kind} {group.key}"
+    what: Phrase = (f"lower {field}" if alone else f"lower {field} of {group.kind} {group.key}",)
     is_mutable = _has_mutable_minimum(context.state, group)
     if not is_mutable:
-        what = f"recreate the tree of {context.entity.kind} {context.entity.key} with {field} of {group.name}"
+        tree = f"the tree of {context.entity.kind} {context.entity.key}"
+        what = (RECREATE, f"{tree} with {field} of {group.name}")
     edit = _set_minimum_edit(context, group, minimum)
     assert edit is not None, "whether it can be recreated does not depend on the minimum"
     kind = Fix.LOWER_MINIMUM if group.kind == POD_GROUP else Fix.DROP_GROUPS
@@ -55,7 +57,10 @@ def _lower_minimum_remedy(context: SearchContext, group: Group, by: int) -> Reme
     return Remedy(
         kind=kind,
         condition=condition,
-        phrase=(f"{what} {'to' if is_mutable else 'lowered to'} {minimum}",),
+        phrase=(
+            *what,
+            f" {'to' if is_mutable else 'lowered to'} {minimum}",
+        ),
         edits=(edit,),
         subjects=(group.subject,),
         before=str(group.min_count),

@@ -9,7 +9,7 @@ from ganger.domain.kube.wording import format_pod_names
 from ganger.domain.objects import COMPOSITE
 from ganger.interpreting.admission.configuration.write import dump_configuration
 from ganger.interpreting.findings.edits import Configure
-from ganger.interpreting.findings.finding import Fix, Remedy
+from ganger.interpreting.findings.finding import RECREATE, Fix, Remedy
 
 _MAX_SHAPES = 4
 
@@ -64,7 +64,10 @@ def search_member_reordering(context: SearchContext, prover: Prover) -> Iterator
         pods = [pod for pod in context.waiting_pods if pod.spec.shape == shape]
         candidate = Remedy(
             kind=Fix.REORDER,
-            phrase=(f"recreate {format_pod_names(pods)}, so that the scheduler places the others first",),
+            phrase=(
+                RECREATE,
+                f"{format_pod_names(pods)}, so that the scheduler places the others first",
+            ),
             edits=(context.recreate_pods_edit(pods, leave_unchanged),),
             subjects=tuple(pod.subject for pod in pods),
         )

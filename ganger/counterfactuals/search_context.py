@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from ganger.counterfactuals.protected_pods import ProtectedPods
 from ganger.counterfactuals.shortfall import RoomShortfall
 from ganger.counterfactuals.waiting_claims import WaitingClaims
-from ganger.domain.kube.phrase import join_phrases
+from ganger.domain.kube.phrase import ForExisting, join_phrases
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.taints import Taint
 from ganger.domain.kube.wording import by_count, format_pod_names
@@ -187,12 +187,11 @@ def combine_remedies(*remedies: Remedy) -> Remedy:
 
 
 def remedy_naming_pods(remedy: Remedy, pods: Sequence[Pod]) -> Remedy:
-    """Return `remedy` with the Pods that it changes recorded, and their names appended to its text."""
+    """Return `remedy` with the Pods that it changes as the target of its action."""
     is_recreated = any(isinstance(each, RecreateObjects) for each in remedy.edits)
-    again = f", and create {by_count(len(pods), 'it', 'them')} again" if is_recreated else ""
+    again = ForExisting(f", and create {by_count(len(pods), 'it', 'them')} again")
     return replace(
-        remedy,
-        phrase=(*remedy.phrase, f" {format_pod_names(pods)}{again}"),
+        remedy.reworded(remedy.action, (f" {format_pod_names(pods)}",), (again,) if is_recreated else ()),
         subjects=remedy.subjects or tuple(pod.subject for pod in pods),
         pods=tuple(pod.key for pod in pods),
     )

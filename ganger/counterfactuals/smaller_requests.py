@@ -106,7 +106,7 @@ def _lower_request_remedy(
     )
     remedy = Remedy(
         kind=Fix.LOWER_REQUEST,
-        phrase=(f"lower the request for {resource} {' and '.join(changes)} in",),
+        action=f"lower the request for {resource} {' and '.join(changes)} in",
         edits=(
             context.recreate_pods_edit(pods, lambda pod: _cap_pod_requests(pod["spec"], resource, ceiling)),
         ),

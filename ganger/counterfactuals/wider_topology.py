@@ -12,7 +12,7 @@ from ganger.domain.scheduling.gpu.rack import topology_labels_down_to
 from ganger.domain.state.gating import has_rules_of_ganger_schedule
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.edits import Manifest, RewriteGroup
-from ganger.interpreting.findings.finding import Fix, Remedy
+from ganger.interpreting.findings.finding import RECREATE, Fix, Remedy
 from ganger.interpreting.workloads.read_kinds.gang_queues import KAI_POD_GROUP
 from ganger.interpreting.workloads.read_kinds.objects import find_manifest
 
@@ -120,7 +120,10 @@ def _widening_remedy(context: SearchContext, group: Group, level: str) -> Remedy
     what = describe_recreated_group(context, group)
     return Remedy(
         kind=Fix.WIDEN_TOPOLOGY,
-        phrase=(f"recreate {what} with the topology constraint {level} instead of {group.topology_key}",),
+        phrase=(
+            RECREATE,
+            f"{what} with the topology constraint {level} instead of {group.topology_key}",
+        ),
         edits=(edit,),
         subjects=(group.subject,),
         before=group.topology_key,

@@ -84,7 +84,7 @@ def test_each_cause_has_a_cure_whose_commands_only_read():
     with case_of(report("startup-probe-kills", STOPPED_JOBS), "Deployment/ml/llm") as case:
         uid = case.job.pods[0].uid
         cures = [cure_for(case, Stop(at=1, cause=cause, pod_uid=uid)) for cause in StopCause]
-    assert {command.split()[1] for cure in cures for command in cure.commands} == {"get", "logs"}
+    assert {command.verb for cure in cures for command in cure.commands} == {"get", "logs"}
 
 
 @pytest.mark.parametrize(

@@ -2,11 +2,13 @@
 
 import enum
 from collections.abc import Iterable, Iterator
+from typing import Final
 
 import msgspec
 
-from ganger.domain.kube.phrase import Phrase, Private, Ref, RefList, refs_in
+from ganger.domain.kube.phrase import ForExisting, Part, Phrase, Ref, refs_in
 from ganger.interpreting.findings.codes import NOT_READ, Code, Trait, codes_with
+from ganger.interpreting.findings.commands import Command
 from ganger.interpreting.findings.edits import Edit
 from ganger.interpreting.findings.endless_jobs import RESTART_POLICY_ADVICE, EndlessJobs
 from ganger.interpreting.findings.quota_shortage import QuotaShortage
@@ -110,6 +112,10 @@ class LoweredRequest(msgspec.Struct, frozen=True):
     after: int
 
 
+RECREATE: Final = ForExisting("recreate ", otherwise="create ")
+SUBMIT_AGAIN: Final = ForExisting(", and submit it again")
+
+
 class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     """A suggested change that may let a job start: an instruction, and the `edits` that carry it out.
 
@@ -137,19 +143,26 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     `needs_faulty_node` means that one of its nodes has a bad condition.
     A wait `is_open_ended` if other waiting jobs can come first, so that no test shows when it ends.
 
-    A combined remedy lists its remedies in `parts`. If a remedy changes the spec of waiting `pods`, its
-    phrase ends with their names. In the answer about a job, the job's template replaces these names.
+    `phrase` is the whole instruction. A remedy that other code rewords is made from its `action`, its
+    `target` and the `follow_up`, which start its phrase: `remove the selector from`, ` Pod a`,
+    `, and create it again`. Use these fields, and never cut or search the phrase.
+
+    A combined remedy lists its remedies in `parts`. If a remedy changes the spec of waiting `pods`, they are
+    its target. In the answer about a job, the job's template takes their place.
     """
 
     kind: RemedyKind
-    phrase: Phrase
+    phrase: Phrase = ()
+    action: str = ""
+    target: Phrase = ()
+    follow_up: Phrase = ()
     edits: tuple[Edit, ...] = ()
     subjects: tuple[str, ...] = ()
     before: str | None = None
     after: str | None = None
     lowered: LoweredRequest | None = None
     condition: str = ""
-    commands: tuple[str, ...] = ()
+    commands: tuple[Command, ...] = ()
     proved: bool = False
     remains: Phrase = ()
     remaining_code: str | None = None
@@ -175,6 +188,20 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     for_job: int | None = None
     free_by: int | None = None
     is_detail: bool = False
+
+    def __post_init__(self) -> None:
+        if not self.phrase:
+            msgspec.structs.force_setattr(self, "phrase", (self.action, *self.target, *self.follow_up))
+
+    def reworded(self, action: str, target: Phrase, follow_up: Phrase) -> "Remedy":
+        """Return a copy whose phrase consists of these parts alone."""
+        phrase = (action, *target, *follow_up)
+        return msgspec.structs.replace(self, phrase=phrase, action=action, target=target, follow_up=follow_up)
+
+    def with_action(self, action: str) -> "Remedy":
+        """Return a copy with another action, which keeps the clauses that were added to the phrase."""
+        phrase = tuple(action if part == self.action else part for part in self.phrase)
+        return msgspec.structs.replace(self, phrase=phrase, action=action)
 
     @property
     def leaves_job_blocked(self) -> bool:
@@ -321,7 +348,7 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     @property
     def sentence(self) -> Phrase:
         """The standing and all facts in one line. No `;` follows a clause that ends in `:`."""
-        words: list[str | Ref | Private | RefList] = [f"it {self.standing}; "] if self.standing else []
+        words: list[Part] = [f"it {self.standing}; "] if self.standing else []
         gap = ""
         for fact in (*self.facts, *([(self.overtaking,)] if self.overtaking else [])):
             words += (gap, *fact)

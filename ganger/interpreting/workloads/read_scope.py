@@ -12,10 +12,11 @@ from ganger.domain.events.upcasters import stated_scope
 from ganger.domain.kube.kinds import CLAIM_KINDS, NAMESPACE, NODE, POD, PRIORITY_CLASS, Kind
 from ganger.domain.kube.wording import plural
 from ganger.domain.state.state import State
+from ganger.interpreting.findings.commands import Command
 from ganger.interpreting.redaction.pseudonyms import is_like_pseudonym
 
 ASK_A_SERVER: Final = "ask your cluster's ganger server with --server URL"
-DUMP_COMMAND: Final = "ganger dump -o dump.json"
+DUMP_COMMAND: Final = Command("ganger", "dump", ("-o", "dump.json"))
 
 _USERS_OF_CAPACITY: Final = (POD.name, "ResourceClaim", "Workload")
 _RULE: Final = "Missing in a ClusterRole: `list` on "

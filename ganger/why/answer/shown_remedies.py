@@ -26,6 +26,7 @@ def _render_remedy(remedy: Remedy, audience: Audience) -> HelpfulChange:
     is_safe = (
         remedy.proved or remedy.then_waits or not any(isinstance(each, DeleteObject) for each in remedy.edits)
     )
+    commands = remedy.commands if is_safe and all(map(audience.sees, named)) else ()
     return HelpfulChange(
         change=audience.render(remedy.phrase),
         proved=remedy.proved,
@@ -34,7 +35,7 @@ def _render_remedy(remedy: Remedy, audience: Audience) -> HelpfulChange:
         before=remedy.before,
         after=remedy.after,
         evicts=tuple(key for key in remedy.evicts if audience.sees(f"Pod/{key}")),
-        commands=remedy.commands if is_safe and all(map(audience.sees, named)) else (),
+        commands=tuple(each.text for each in commands),
         remains=audience.render(remedy.remains),
         loses=tuple(each for each in remedy.loses if audience.sees(each.subject)),
         gains=tuple(filter(audience.sees, remedy.gains)),

@@ -1,6 +1,5 @@
 """The kubectl commands for edits of Nodes, Pods and groups, read from what each edit changes."""
 
-import json
 from collections.abc import Iterator, Mapping, Sequence
 from copy import deepcopy
 from typing import Any, Final
@@ -9,7 +8,14 @@ from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.taints import is_condition_taint, parse_taint
 from ganger.domain.nodes.plugins.node_unschedulable import CORDON
 from ganger.domain.objects import POD_GROUP, Group, Pod
-from ganger.interpreting.findings.commands import kubectl, kubectl_on_object, kubectl_patch
+from ganger.interpreting.findings.commands import (
+    Command,
+    kubectl,
+    kubectl_append,
+    kubectl_mark,
+    kubectl_on_object,
+    kubectl_patch,
+)
 from ganger.interpreting.findings.edits import ChangeObject, DeleteObject, Edit, Manifest
 from ganger.why.case.case import Case
 from ganger.worker.object_views import record_of
@@ -21,7 +27,7 @@ class _NoCommandError(Exception):
     """kubectl cannot make an edit, or ganger does not know the object as it is in the cluster."""
 
 
-def kubectl_commands_for(case: Case, edits: Sequence[Edit]) -> tuple[str, ...]:
+def kubectl_commands_for(case: Case, edits: Sequence[Edit]) -> tuple[Command, ...]:
     """Return the commands that make all of `edits`; none if one edit has no command."""
     try:
         return tuple(dict.fromkeys(command for edit in edits for command in _commands_for_edit(case, edit)))
@@ -29,7 +35,7 @@ def kubectl_commands_for(case: Case, edits: Sequence[Edit]) -> tuple[str, ...]:
         return ()
 
 
-def _commands_for_edit(case: Case, edit: Edit) -> Iterator[str]:
+def _commands_for_edit(case: Case, edit: Edit) -> Iterator[Command]:
     if not isinstance(edit, ChangeObject | DeleteObject):
         raise _NoCommandError
     ref = Ref.parse(f"{edit.kind}/{edit.key}")
@@ -69,11 +75,11 @@ def _differing_keys(old: Mapping[str, Any], new: Mapping[str, Any]) -> list[str]
     return [name for name in {**old, **new} if old.get(name) != new.get(name)]
 
 
-def _node_commands(ref: Ref, old: Manifest, new: Manifest) -> Iterator[str]:
+def _node_commands(ref: Ref, old: Manifest, new: Manifest) -> Iterator[Command]:
     if new["metadata"]["name"] != ref.name or old.get("status") != new.get("status"):
         raise _NoCommandError
     if old["spec"].get("unschedulable") and not new["spec"].get("unschedulable"):
-        yield kubectl("uncordon", ref.name)
+        yield kubectl("uncordon", ref.name, targets=[ref])
     for taint in old["spec"].get("taints") or ():
         is_cordon = taint["key"] == CORDON.key
         if taint in (new["spec"].get("taints") or ()) or (is_cordon and old["spec"].get("unschedulable")):
@@ -83,12 +89,11 @@ def _node_commands(ref: Ref, old: Manifest, new: Manifest) -> Iterator[str]:
         yield kubectl_on_object("taint", ref, f"{taint['key']}:{taint['effect']}-")
     had, has = (each["metadata"].get("labels") or {} for each in (old, new))
     if labels := [f"{key}={has[key]}" if key in has else f"{key}-" for key in _differing_keys(had, has)]:
-        yield kubectl_on_object("label", ref, *labels, "--overwrite")
+        yield kubectl_mark("label", [ref], *labels, "--overwrite")
 
 
-def _add_tolerations_command(pod: Ref, old: Sequence[Manifest], new: Sequence[Manifest]) -> str:
+def _add_tolerations_command(pod: Ref, old: Sequence[Manifest], new: Sequence[Manifest]) -> Command:
     """Return a patch that appends the new tolerations, since a Pod's old ones cannot be removed."""
     if not old:
         return kubectl_patch(pod, {"spec": {"tolerations": new}})
-    steps = [{"op": "add", "path": "/spec/tolerations/-", "value": each} for each in new if each not in old]
-    return kubectl_on_object("patch", pod, "--type=json", "-p", json.dumps(steps, separators=(",", ":")))
+    return kubectl_append(pod, ("spec", "tolerations"), [each for each in new if each not in old])

@@ -14,12 +14,17 @@ from msgspec.structs import replace
 
 from ganger.advising.scheduler_verdicts import gang_system_adapter, is_declared_by_labels
 from ganger.counterfactuals.deletions import deletion_remedy
-from ganger.domain.kube.phrase import Phrase, Ref
+from ganger.domain.kube.phrase import ForExisting, Phrase, Ref
 from ganger.domain.objects import POD_GROUP, Group
 from ganger.domain.state.gating import GANG_MINIMUM, parse_gang_minimum
-from ganger.interpreting.findings.commands import kubectl_delete, kubectl_replace_fields, kubectl_set_field
+from ganger.interpreting.findings.commands import (
+    Command,
+    kubectl_delete,
+    kubectl_replace_fields,
+    kubectl_set_field,
+)
 from ganger.interpreting.findings.edits import ChangeObject, DeleteObject, Edit, Manifest
-from ganger.interpreting.findings.finding import Fix, Remedy
+from ganger.interpreting.findings.finding import SUBMIT_AGAIN, Fix, Remedy
 from ganger.interpreting.workloads.jobs.job_view import JobView
 from ganger.interpreting.workloads.jobs.reader import FieldPath, JobFacts, JobPart, PodRole
 from ganger.interpreting.workloads.trimming.trimmed_objects import KAI_MINIMUM
@@ -113,9 +118,12 @@ def fewer_pods_remedy(case: Case, *, by: int) -> Remedy | None:
     needs_new_job = changes_fixed_template and bool(step) and not top.reader.in_the_way
     can_patch = not (needs_new_job or top.reader.keeps_its_size)
     declared = top.reader.declared
+    whose = f"{smaller.role.name} in " if len(roles) > 1 else ""
     return Remedy(
         kind=Fix.LOWER_MINIMUM,
-        phrase=(*_describe_shrinking(top.ref, roles, smaller, labels), *with_min_count, *step),
+        action=f"lower {' and '.join(smaller.size_fields)} of {whose}",
+        target=(top.ref, _describe_new_size(smaller, labels)),
+        follow_up=(*with_min_count, *step),
         edits=_field_edits(declared.name, top.ref, changes),
         subjects=(top.ref.subject,),
         before=str(smaller.fields[smaller.name]),
@@ -166,16 +174,13 @@ def _lowered_size_fields(smaller: _SmallerRole) -> _FieldValues:
     return {(*smaller.parent, name): smaller.size for name in names}
 
 
-def _describe_shrinking(
-    job: Ref, roles: Sequence[PodRole], smaller: _SmallerRole, labels: _FieldValues
-) -> Phrase:
-    whose = f"{smaller.role.name} in " if len(roles) > 1 else ""
+def _describe_new_size(smaller: _SmallerRole, labels: _FieldValues) -> str:
     values = f" from {smaller.fields[smaller.name]} to {smaller.size}"
     if smaller.lowers_completions:
         values += ", and its completions"
     if labels:
         values += f", and its label min-available to {next(iter(labels.values()))}"
-    return f"lower {' and '.join(smaller.size_fields)} of {whose}", job, values
+    return values
 
 
 def _field_edits(kind: str, job: Ref, changes: _FieldValues) -> tuple[Edit, ...]:
@@ -187,7 +192,7 @@ def _field_edits(kind: str, job: Ref, changes: _FieldValues) -> tuple[Edit, ...]
 
 def _shrinking_commands(
     job: Ref, api_group: str, smaller: _SmallerRole, changes: _FieldValues
-) -> tuple[str, ...]:
+) -> tuple[Command, ...]:
     if all(path[-1] in smaller.size_fields for path in changes):
         return tuple(kubectl_set_field(job, path, smaller.size, group=api_group) for path in changes)
     # In one request: a queue could admit the smaller job at once, which fixes its template.
@@ -206,7 +211,7 @@ def lower_minimum_at_source_remedy(case: Case, remedy: Remedy) -> Remedy | None:
         return None
     words = ("lower ", *where, f" from {group.min_count} to {remedy.after}")
     if has_owner(case, group):
-        return replace(remedy, phrase=(*words, ", and submit it again"))
+        return replace(remedy, phrase=(*words, SUBMIT_AGAIN))
     whole, system = third_party_group_ref(case, group), gang_system_adapter(case.trial(), group)
     if whole is not None and system is not None and group.parent is None and group.kind == POD_GROUP:
         size, api = int(remedy.after or 0), min(system.kinds)[0]
@@ -329,11 +334,11 @@ def follow_up_step_clause(case: Case, *, is_template: bool) -> Phrase:
         return ()
     if reader.in_the_way:
         is_needed = case.job.pending and (is_template or not reader.rolls_out)
-        return (f", then delete {reader.in_the_way}",) if is_needed else ()
+        return (ForExisting(f", then delete {reader.in_the_way}"),) if is_needed else ()
     is_fixed = (
         not reader.rolls_out or queued_workload(case) is not None
     )  # Kueue's webhook guards the template
-    return (", and submit it again",) if (is_fixed if is_template else reader.keeps_its_size) else ()
+    return (SUBMIT_AGAIN,) if (is_fixed if is_template else reader.keeps_its_size) else ()
 
 
 def _top_object_if_asked_about(case: Case) -> JobPart | None:

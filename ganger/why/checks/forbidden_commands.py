@@ -1,6 +1,5 @@
 """Leaves out the commands that the API server would refuse to the user who asks."""
 
-import re
 from collections.abc import Sequence
 from typing import Final
 
@@ -8,12 +7,11 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.state.state import State
+from ganger.interpreting.findings.commands import Command
 from ganger.interpreting.findings.finding import Finding, Remedy
 from ganger.interpreting.workloads.read_scope import is_listing_forbidden, readable_namespaces
 
-_ABOUT_NODES: Final = re.compile(r"kubectl (?:\w+ nodes?\b|cordon|uncordon|drain)")
-_CHANGES_NODES: Final = re.compile(r"kubectl (?:(?:label|patch|taint) nodes?\b|cordon|uncordon|drain)")
-_NAMESPACE: Final = re.compile(r" -n ([\w-]+)")
+_CHANGING_VERBS: Final = frozenset({"label", "patch", "taint", "uncordon"})
 
 
 def without_forbidden_commands(state: State, findings: Sequence[Finding]) -> list[Finding]:
@@ -29,10 +27,14 @@ def without_forbidden_commands(state: State, findings: Sequence[Finding]) -> lis
 def delegate_if_forbidden(state: State, remedy: Remedy) -> Remedy:
     namespaces, lacks_nodes = readable_namespaces(state), is_listing_forbidden(state, NODE)
 
-    def is_forbidden_command(command: str) -> bool:
-        is_elsewhere = "-A" in command.split() or not namespaces.issuperset(_NAMESPACE.findall(command))
-        is_beyond_own = is_elsewhere or _CHANGES_NODES.match(command)
-        return bool((namespaces and is_beyond_own) or (lacks_nodes and _ABOUT_NODES.match(command)))
+    def is_forbidden_command(command: Command) -> bool:
+        is_about_nodes = command.kind == "Node"
+        if is_about_nodes and lacks_nodes:
+            return True
+        if not namespaces:  # the user is not limited to some
+            return False
+        is_elsewhere = command.spans_cluster or command.namespace not in ("", *namespaces)
+        return is_elsewhere or (is_about_nodes and command.verb in _CHANGING_VERBS)
 
     if not any(map(is_forbidden_command, remedy.commands)):
         return remedy

@@ -65,7 +65,7 @@ def _with_doubt_about_pods(case: Case, findings: Sequence[Finding]) -> Sequence[
         status=Effect.UNKNOWN,
         topic=Topic.PODS_NOT_READ,
         summary=(f"ganger cannot tell whether all its Pods exist, because {reason}",),
-        clauses=((f"`{DUMP_COMMAND}` saves everything that ganger needs",),),
+        clauses=((f"`{DUMP_COMMAND.text}` saves everything that ganger needs",),),
         not_judged=(POD.name,),
     )
     return [*(each for each in findings if each not in refutable), doubt]

@@ -14,7 +14,7 @@ from ganger.domain.kube.phrase import Ref, join_first_few
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.wording import by_count
 from ganger.domain.objects import Pod
-from ganger.interpreting.findings.commands import kubectl
+from ganger.interpreting.findings.commands import kubectl_on_objects
 from ganger.interpreting.findings.edits import DeleteObject
 from ganger.interpreting.findings.finding import Finding, Fix, Remedy, Stage
 from ganger.interpreting.workloads.jobs.manifests import ManifestSection
@@ -50,7 +50,7 @@ def with_outdated_pods_remedy(case: Case, findings: Sequence[Finding]) -> Sequen
     pods = list(outdated)
     names = join_first_few((each,) for each in pods)
     differ = by_count(len(pods), "differs from its template", "differ from their template")
-    delete = kubectl("delete", "pod", *(each.name for each in pods), namespace=case.ref.namespace)
+    delete = kubectl_on_objects("delete", [Ref.parse(each.subject) for each in pods])
     remedy = Remedy(
         kind=Fix.DELETE,
         phrase=(

@@ -13,7 +13,7 @@ from ganger.domain.kube.phrase import Phrase
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.figures import CauseKind
 from ganger.interpreting.findings.codes import Code, Trait
-from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Stage, Topic
+from ganger.interpreting.findings.finding import SUBMIT_AGAIN, Effect, Finding, Fix, Remedy, Stage, Topic
 from ganger.interpreting.findings.repeats import with_repeats
 from ganger.interpreting.workloads.jobs.per_state import once_per_state
 from ganger.interpreting.workloads.read_kinds.events import KUBE_EVENT
@@ -115,19 +115,19 @@ def with_scheduler_message(case: Case, findings: list[Finding]) -> list[Finding]
     if message.is_routine or is_superseded or not lacks_cause:
         is_quotable = main.said is None and not message.is_of_earlier_pod
         return [replace(main, said=said), *rest[1:]] if is_quotable else findings
-    step = ""
+    follow_up: Phrase = ()
     if message.is_of_earlier_pod:
         summary = f"its scheduler {said.by} reported {said.reason}, and has not placed its new Pods"
         clause: Phrase = (
             f"{said.by}, which ganger does not model, gave that warning to the earlier ",
             message.pod,
         )
-        step = "remove the cause that the message names, and submit it again"
+        follow_up = (SUBMIT_AGAIN,)
     else:
         summary = f"its scheduler {said.by} reported {said.reason}, and has not placed it"
         reason = "the reason" if names_cause(case, said) else "no reason"
         clause = (f"{said.by}, which ganger does not model, gives {reason} in an Event of ", message.pod)
-    reported = _reported_cause_finding(Stage.SCHEDULING, (summary,), (clause,), step)
+    reported = _reported_cause_finding(Stage.SCHEDULING, (summary,), (clause,), follow_up=follow_up)
     remedy = heed_message_or_read_log(case, Stage.SCHEDULING, said, reported.remedies[0])
     reported = replace(reported, said=said, remedies=(remedy,))
     others = (each for each in rest if each.topic is not Topic.NO_CAUSE)
@@ -222,7 +222,7 @@ def _quoted_warning_finding(case: Case, doubt: Finding) -> Finding | None:
 
 
 def _reported_cause_finding(
-    stage: Stage, summary: Phrase, clauses: Sequence[Phrase], step: str = ""
+    stage: Stage, summary: Phrase, clauses: Sequence[Phrase], step: str = "", follow_up: Phrase = ()
 ) -> Finding:
     return Finding(
         code=f"{stage}.reported",
@@ -230,7 +230,11 @@ def _reported_cause_finding(
         summary=summary,
         clauses=tuple(clauses),
         remedies=(
-            Remedy(kind=Fix.READ_WARNING, phrase=(step or "remove the cause that the message names",)),
+            Remedy(
+                kind=Fix.READ_WARNING,
+                action=step or "remove the cause that the message names",
+                follow_up=follow_up,
+            ),
         ),
         is_unmodelled=True,
     )

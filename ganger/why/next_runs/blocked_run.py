@@ -58,7 +58,7 @@ def remedies_for_run(
     def reworded(remedies: Sequence[Remedy]) -> tuple[Remedy, ...]:
         if tested.is_stand_in:
             remedies = [each for each in remedies if case.ref.subject not in each.subjects]
-        adapted = (adapt_to_unsubmitted_job(case, each, absent) for each in remedies)
+        adapted = (adapt_to_unsubmitted_job(each, absent) for each in remedies)
         return tuple(filter(None, (commands_to_manifest_edits(each, cannot_be_edited) for each in adapted)))
 
     findings = [structs.replace(each, remedies=reworded(each.remedies)) for each in found.findings]

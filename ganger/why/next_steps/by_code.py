@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from ganger.advising.not_judged import UNREAD_NODES, UNREAD_PODS
 from ganger.domain.kube.phrase import Ref
 from ganger.interpreting.findings.codes import Code, Trait
-from ganger.interpreting.findings.commands import kubectl_on_object
+from ganger.interpreting.findings.commands import Command, kubectl_on_object
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Stage
 from ganger.interpreting.workloads.read_scope import ASK_A_SERVER, forbidden_resources
 from ganger.why.case.case import Case
@@ -135,7 +135,7 @@ def _read_logs_or_events_step(case: Case, finding: Finding, when: str = "") -> R
     return Remedy(kind=Fix.NEXT_STEP, phrase=(when, text), commands=_kubectl_describe_commands(case, finding))
 
 
-def _kubectl_describe_commands(case: Case, finding: Finding) -> tuple[str, ...]:
+def _kubectl_describe_commands(case: Case, finding: Finding) -> tuple[Command, ...]:
     if finding.stage is Stage.CREATION and case.job.parts:
         return kubectl_describe_remedy(case.job.parts[0]).commands
     own = {pod.subject for pod in case.job.pods}

@@ -15,7 +15,7 @@ from ganger.domain.kube.wording import first_few
 from ganger.domain.state.unread_claims import never_read_kinds
 from ganger.domain.volumes.facts import VolumeClaimFacts
 from ganger.domain.volumes.supply import available_volumes
-from ganger.interpreting.findings.commands import kubectl_on_object, kubectl_set_field
+from ganger.interpreting.findings.commands import Command, kubectl_mark, kubectl_on_object, kubectl_set_field
 from ganger.interpreting.findings.finding import Fix, Remedy
 from ganger.why.case.case import Case
 from ganger.why.checks.scheduling.shared_disks import SHARED_CLAIM_CURES, is_shared_within_job
@@ -105,7 +105,7 @@ def _steps_to_set_storage_class(case: Case, ref: Ref, usable: list[str]) -> Iter
     )
     if not defaults:
         mark = f"{DEFAULT_CLASS_ANNOTATIONS[0]}=true"
-        command = kubectl_on_object("annotate", Ref(STORAGE_CLASS.name, "", name), mark, "--overwrite")
+        command = kubectl_mark("annotate", [Ref(STORAGE_CLASS.name, "", name)], mark, "--overwrite")
         yield _fix_volume_remedy(
             f"make {which} the default, for all claims that name no class", command=command
         )
@@ -123,5 +123,5 @@ def _read_manifest(case: Case, kind: Kind, key: str) -> Mapping[str, Any]:
     return case.manifests_at([position])[position]
 
 
-def _fix_volume_remedy(*phrase: str | Ref, command: str = "") -> Remedy:
+def _fix_volume_remedy(*phrase: str | Ref, command: Command | None = None) -> Remedy:
     return Remedy(kind=Fix.FIX_VOLUME, phrase=phrase, commands=(command,) if command else ())

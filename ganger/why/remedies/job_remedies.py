@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from ganger.advising.not_judged import may_have_other_victims
 from ganger.counterfactuals.search_context import combine_remedies
 from ganger.domain.kube.kinds import POD
-from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
+from ganger.domain.kube.phrase import ForExisting, Phrase, Ref, join_first_few
 from ganger.domain.kube.wording import by_count, first_few, format_pod_names
 from ganger.domain.objects import POD_GROUP, Group, Pod
 from ganger.interpreting.creation.containers import containers_of
@@ -25,7 +25,7 @@ from ganger.interpreting.findings.edits import (
     RecreateObjects,
     Rewrite,
 )
-from ganger.interpreting.findings.finding import Fix, Remedy
+from ganger.interpreting.findings.finding import SUBMIT_AGAIN, Fix, Remedy
 from ganger.interpreting.findings.remedy_kinds import FEWER_MEMBERS_KINDS, FEWER_RULES_KINDS
 from ganger.interpreting.workloads.controllers.free_room import FreeRoom
 from ganger.interpreting.workloads.creation.template_defaults import template_as_created
@@ -242,16 +242,14 @@ class _RemedyTranslator:
         if bare := [pod for pod in pods if case.job_of(pod) not in jobs]:
             others.append((format_pod_names(bare),))
         if others:
-            where = (" ", *join_first_few(others), ", and", *where, ", and create them all again")
+            where = (" ", *join_first_few(others), ", and", *where)
+            step: Phrase = (", and create them all again",)
         elif len(jobs) > 1:
-            where = (*where, ", and submit them again")
+            step = (ForExisting(", and submit them again"),)
         else:
-            where = (*where, *follow_up_step_clause(case.for_other_job(jobs[0]), is_template=True))
-        return replace(
-            change,
-            phrase=(change.phrase[0], *where),
-            subjects=tuple(job.subject for job in jobs),
-        )
+            step = follow_up_step_clause(case.for_other_job(jobs[0]), is_template=True)
+        moved = change.reworded(change.action, where, step)
+        return replace(moved, subjects=tuple(job.subject for job in jobs))
 
     # The job itself
 
@@ -282,10 +280,12 @@ class _RemedyTranslator:
         step = follow_up_step_clause(self._case, is_template=True)
         beside: Phrase = ()
         if change.kind == Fix.RAISE_PRIORITY and (own := self._groups_of_user(groups)):
-            beside, step = (" ", *join_first_few(own), " and"), (", and create both again",)
-        phrase = (change.phrase[0], *beside, f" the {what} of ", ref, *step, *filter(None, [note]))
+            beside, step = (" ", *join_first_few(own), " and"), (ForExisting(", and create both again"),)
+        moved = change.reworded(
+            change.action, (*beside, f" the {what} of ", ref), (*step, *filter(None, [note]))
+        )
         commands = kubectl_commands_for(self._case, edits) if ref.kind == POD_GROUP else ()
-        return replace(change, phrase=phrase, edits=edits, subjects=(ref.subject,), commands=commands)
+        return replace(moved, edits=edits, subjects=(ref.subject,), commands=commands)
 
     def _groups_of_user(self, groups: Iterable[tuple[str, str]]) -> list[tuple[Ref]]:
         """Return those of Kubernetes' groups that no controller makes again for a resubmitted job."""
@@ -365,5 +365,5 @@ def _widen_in_owner_of_gang(case: Case, change: Remedy) -> Remedy | None:
     top = case.job.parts[0]
     is_annotated = KAI_PLACEMENT in annotations_of(case, group)
     field = f"the annotation {KAI_PLACEMENT}" if is_annotated else "the required topology level"
-    phrase = (f"change {field} of ", top.ref, f" from {change.before} to {change.after}, and submit it again")
+    phrase = (f"change {field} of ", top.ref, f" from {change.before} to {change.after}", SUBMIT_AGAIN)
     return replace(change, phrase=phrase, subjects=(top.ref.subject,))

@@ -77,7 +77,7 @@ def _template_remedies(case: Case, values: _NewValues) -> Iterator[Remedy]:
     if not pods:
         return
     edit = RecreateObjects(tuple(pod.key for pod in pods), (), partial(_select_in_pod, used))
-    of_pods = Remedy(kind=Fix.SELECT_NEW_VALUE, phrase=(_describe(used),), edits=(edit,))
+    of_pods = Remedy(kind=Fix.SELECT_NEW_VALUE, action=_describe(used), edits=(edit,))
     if (of_job := to_job_remedy(case, plan, remedy_naming_pods(of_pods, pods))) is not None:
         yield of_job
 

@@ -15,7 +15,7 @@ from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.objects import Group
 from ganger.interpreting.findings.commands import kubectl_set_field
 from ganger.interpreting.findings.edits import ChangeObject, Manifest
-from ganger.interpreting.findings.finding import Fix, Remedy
+from ganger.interpreting.findings.finding import SUBMIT_AGAIN, Fix, Remedy
 from ganger.interpreting.findings.remedy_kinds import FEWER_RULES_KINDS
 from ganger.interpreting.workloads.jobs.group_requests import MIN_COUNT
 from ganger.interpreting.workloads.jobs.job_view import StoredWorkloads, slot_of_pod
@@ -128,7 +128,7 @@ def _lower_minimum_in_job(case: Case, change: Remedy, origin: GroupOrigin) -> Re
     if (fewer := fewer_pods_remedy(case.for_other_job(job.ref), by=by)) is not None:
         return fewer if case.ref == job.ref else replace(fewer, edits=())
     phrase = ("lower the number of Pods in the gang of ", job.ref, f" from {change.before} to {change.after}")
-    return replace(change, phrase=(*phrase, ", and submit it again"), edits=())
+    return replace(change, phrase=(*phrase, SUBMIT_AGAIN), edits=())
 
 
 def _lower_field_of_job(case: Case, change: Remedy, job: JobPart, path: FieldPath, by: int) -> Remedy:
@@ -169,7 +169,7 @@ def _loosen_topology_in_job(case: Case, change: Remedy, origin: GroupOrigin) -> 
         field = "spec.scheduling in the runtime of "
     else:
         field = "the gang of "
-    phrase = (*_describe_looser_topology((field, job.ref), change), ", and submit it again")
+    phrase = (*_describe_looser_topology((field, job.ref), change), SUBMIT_AGAIN)
     return replace(change, phrase=phrase, edits=edits)
 
 

@@ -531,5 +531,5 @@ def _adapt_to_volcano_or_kai(case: Case, remedy: Remedy) -> Remedy | None:
         return None  # with that priority it is not preemptible, and must fit the quota
     if str(value) == remedy.after:
         return remedy
-    phrase = (higher_priority_text_prefix(existing, value), *remedy.phrase[1:])
-    return replace(remedy, phrase=phrase, edits=(), before=str(own.priority), after=str(value))
+    remedy = remedy.with_action(higher_priority_text_prefix(existing, value))
+    return replace(remedy, edits=(), before=str(own.priority), after=str(value))

@@ -30,7 +30,7 @@ from ganger.interpreting.findings.changes import (
     Change,
     FieldPath,
 )
-from ganger.interpreting.findings.commands import kubectl, kubectl_set_field
+from ganger.interpreting.findings.commands import Command, kubectl_mark, kubectl_set_field
 from ganger.interpreting.findings.edits import (
     ChangeObject,
     Configure,
@@ -237,7 +237,8 @@ def _node_remedies(case: Case, by_node: Iterable[Sequence[Change]]) -> Iterator[
                 kind=step.kind, phrase=(words,), edits=edits, subjects=subjects, misplaces=step.misplaces
             )
         if step.label:
-            remedy = replace(remedy, commands=(kubectl("label", "node", *names, step.label, "--overwrite"),))
+            nodes = [Ref("Node", "", name) for name in names]
+            remedy = replace(remedy, commands=(kubectl_mark("label", nodes, step.label, "--overwrite"),))
         elif step.kind in (Fix.UNCORDON, Fix.REMOVE_TAINT):
             remedy = replace(remedy, commands=kubectl_commands_for(case, remedy.edits))
         yield remedy
@@ -387,7 +388,7 @@ def _describe_reset(ref: Ref, path: FieldPath, old: object) -> Phrase:
 
 def _reset_commands(
     case: Case, changes: Sequence[Change], old_values: Mapping[FieldPath, object]
-) -> tuple[str, ...]:
+) -> tuple[Command, ...]:
     """Return commands only for plain values outside lists and the status. A log may lack parts of a list."""
     kind, ref = changes[0].kind, changes[0].ref
     if kind in SCHEDULED_KINDS:

@@ -68,7 +68,7 @@ def help_for_submitted_job(
         remedies += _further_changes_of_job(case.ref, anew.remedies, {each.kind for each in remedies})
         failures += tuple(each for each in anew.failures if each not in failures)
         created.update(fork_only_objects(case.job, before))
-        remedies = [adapt_to_unsubmitted_job(case, each, created) for each in remedies]
+        remedies = [adapt_to_unsubmitted_job(each, created) for each in remedies]
         # Before a job is submitted, a change of its template does no harm.
         remedies.sort(
             key=lambda each: (each.is_detail, each.kind != Fix.SCALE_UP, each.kind not in _TEMPLATE_KINDS)

@@ -44,6 +44,10 @@ def remedied_findings(objects, subject):
         return with_remedies(case, findings_of(case), SearchBudget(60)).findings
 
 
+def texts(remedy):
+    return tuple(command.text for command in remedy.commands)
+
+
 def words(phrase):
     return Audience("lab").render(phrase)
 
@@ -241,7 +245,7 @@ def test_each_step_that_says_to_read_a_log_has_a_logs_command(status):
         steps = [step for each in bare for step in with_next_steps(case, [each])[0].remedies]
     reading = [each for each in steps if re.search(r"\bread\b.*\blog\b", words(each.phrase))]
     assert reading
-    assert [each for each in reading if not "".join(each.commands).startswith("kubectl logs ")] == []
+    assert [each for each in reading if not "".join(texts(each)).startswith("kubectl logs ")] == []
 
 
 SMALL, LARGE = (spec_of({"cpu": each}) for each in ("1", "9"))
@@ -262,7 +266,7 @@ ELSEWHERE = SMALL | {"nodeSelector": {"pool": "gone"}}
 def test_first_remedy_deletes_pod_that_differs_from_its_template(template, own, revision, is_outdated):
     objects = stateful_set("train", template, ["Pending"], pod_spec=own, status={"updateRevision": revision})
     first = remedied_findings([node_with("4", pool="a"), *objects], TRAIN)[0].remedies[0]
-    is_deletion = first.commands == ("kubectl delete pod train-0 -n team",)
+    is_deletion = texts(first) == ("kubectl delete pod train-0 -n team",)
     assert (is_deletion and first.proved and first.stops_no_work) is is_outdated
 
 
@@ -274,7 +278,7 @@ def test_first_remedy_deletes_pod_with_outdated_image():
     stuck["status"] = {"phase": "Pending", "containerStatuses": [pulling]}
     main = remedied_findings([NODE, owner, stuck], TRAIN)[0]
     assert "the template has the image app:2" in words(main.sentence)
-    assert (main.remedies[0].commands, main.remedies[0].proved) == (
+    assert (texts(main.remedies[0]), main.remedies[0].proved) == (
         ("kubectl delete pod train-0 -n team",),
         False,
     )

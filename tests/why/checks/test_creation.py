@@ -103,7 +103,8 @@ def test_exceeded_quota_finding_has_amounts_users_and_remedies(tmp_path):
     assert (wait.kind, wait.subjects) == (Fix.WAIT_FOR_JOBS, ("Job/team/eval",))
     assert (raised.kind.json_name, raised.after) == ("raiseQuota", "12")
     patch = '{"spec":{"hard":{"requests.nvidia.com/gpu":"12"}}}'
-    assert raised.commands == (f"kubectl patch resourcequota cap --type=merge -p '{patch}' -n team",)
+    (command,) = raised.commands
+    assert command.text == f"kubectl patch resourcequota cap --type=merge -p '{patch}' -n team"
 
 
 def test_quota_used_by_unread_pods_still_counts_on_a_forked_cluster(tmp_path):

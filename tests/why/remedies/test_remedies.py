@@ -335,7 +335,8 @@ def test_node_commands_are_given_only_if_they_cover_the_whole_change(tmp_path):
 
     broken = node("b", taints=[{"key": "node.kubernetes.io/not-ready", "effect": "NoSchedule"}])
     with case_of(tmp_path, node("a", unschedulable=True, taints=[TAINT]), broken, job(ONE_GPU, 1)) as case:
-        assert kubectl_commands_for(case, [ChangeObject("Node", "a", clear)]) == (
+        commands = kubectl_commands_for(case, [ChangeObject("Node", "a", clear)])
+        assert tuple(each.text for each in commands) == (
             "kubectl uncordon a",
             "kubectl taint node a pool:NoSchedule-",
             "kubectl label node a pool=ml --overwrite",

@@ -157,7 +157,7 @@ class NodePool(NamedTuple):
         raised = {
             name: to_quantity(name, round_up_to_quota_unit(name, amount)) for name, amount in short.items()
         }
-        cure, command = f"raise spec.limits of NodePool {self.name}", ""
+        cure, command = f"raise spec.limits of NodePool {self.name}", None
         if raised:
             cure += f" to at least {' and '.join(f'{amount} {name}' for name, amount in raised.items())}"
         if not {CPU, MEMORY}.isdisjoint(raised):

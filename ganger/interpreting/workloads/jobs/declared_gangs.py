@@ -36,7 +36,7 @@ def describe_ignored_gang(job: ExpandedJob) -> str:
     loose = [pod for pod in job.pods if not _is_in_simulated_gang(pod, basic)]
     if len(job.pods) + len(job.later_roles) < 2 or not loose:
         return ""
-    if paths := unchecked_gang_requests(facts.unchecked):
+    if paths := unchecked_gang_requests(facts.unchecked_paths):
         return paths[0]
     if facts.other_gang:
         return facts.other_gang

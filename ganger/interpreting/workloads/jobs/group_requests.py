@@ -22,7 +22,11 @@ from ganger.interpreting.workloads.jobs.reader import (
     JoinedWorkload,
     PodRole,
 )
-from ganger.interpreting.workloads.jobs.unchecked_fields import has_unread_gang, unchecked_clauses
+from ganger.interpreting.workloads.jobs.unchecked_fields import (
+    has_unread_gang,
+    unchecked_clauses,
+    unchecked_paths,
+)
 from ganger.interpreting.workloads.trimming.declaration import fields
 
 BLOCK_OF_JOBS: Final = fields(
@@ -160,7 +164,10 @@ def facts_in_cluster(
 
     `workloads` returns those of the job's namespace, by name.
     """
-    facts = facts._replace(unchecked=(*unchecked_clauses(manifest), *facts.unchecked))
+    facts = facts._replace(
+        unchecked=(*unchecked_clauses(manifest), *facts.unchecked),
+        unchecked_paths=(*unchecked_paths(manifest), *facts.unchecked_paths),
+    )
     if facts.may_be_unread_gang or has_unread_gang(manifest):
         return facts._replace(groups=(), joins=None, may_be_unread_gang=True)
     if facts.joins is not None:

@@ -11,6 +11,7 @@ from ganger.domain.errors import FieldError
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
+from ganger.interpreting.findings.commands import Command
 from ganger.interpreting.findings.finding import Quoted
 from ganger.interpreting.workloads.failed_conditions import FailedCondition, failed_conditions_of
 from ganger.interpreting.workloads.jobs.operators import OPERATORS, OperatorSignature
@@ -212,6 +213,7 @@ class JobFacts(NamedTuple):
     - `revision`: the label controller-revision-hash that each new Pod gets; empty if that is not known.
     - `absent`: an object without which it gets no Pods, and which is known not to exist.
     - `unchecked`: a clause for each part of the job that will make Pods, and that `roles` lack.
+    - `unchecked_paths`: the fields that are set in the job, and that ganger does not evaluate.
     - `failed_pods`: how many failed Pods its status counts, if its controller backs off for them.
     - `evictions_survived`: with more evicted Pods, the job fails for good; None if no such limit is known.
     - `safe_evictions`: so many evicted Pods are known to be replaced without failing the job.
@@ -237,13 +239,14 @@ class JobFacts(NamedTuple):
     order: CreationOrder | None = None
     minimum_at: FieldPath = ()
     operator_status: OperatorStatus | None = None
-    resume: str = ""
+    resume: Command | None = None
     restarts: bool = False
     makes: Mapping[str, int] = {}
     is_autoscaled: bool = False
     rolling: RollingUpdateLimits | None = None
     locks: tuple[str, ...] = ()
     unchecked: tuple[str, ...] = ()
+    unchecked_paths: tuple[str, ...] = ()
     blocked: Quoted | None = None
     pods_need_each_other: bool | None = True
     enough_to_work: int | None = None

@@ -89,10 +89,14 @@ def unchecked_paths_of_pod_group(kind: str, spec: Any) -> list[str]:
     return _first_paths(_unknown_paths(spec, None, known, ("spec",), False))
 
 
-def unchecked_clauses(manifest: Mapping[str, Any]) -> tuple[str, ...]:
-    """Return a clause for each field that is set in a job, and that ganger does not evaluate."""
+def unchecked_paths(manifest: Mapping[str, Any]) -> tuple[str, ...]:
+    """Return the path of each field that is set in a job, and that ganger does not evaluate."""
     paths = manifest.get(UNCHECKED)
-    return tuple(f"the field {path} was not checked" for path in (paths if isinstance(paths, list) else ()))
+    return tuple(map(str, paths)) if isinstance(paths, list) else ()
+
+
+def unchecked_clauses(manifest: Mapping[str, Any]) -> tuple[str, ...]:
+    return tuple(f"the field {path} was not checked" for path in unchecked_paths(manifest))
 
 
 def with_own_unchecked_fields(declared: ReadKind, manifest: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -101,15 +105,14 @@ def with_own_unchecked_fields(declared: ReadKind, manifest: Mapping[str, Any]) -
     return {**manifest, UNCHECKED: derived.get(UNCHECKED, [])}
 
 
-def unchecked_gang_requests(clauses: Iterable[str]) -> list[str]:
-    """Return the paths, in clauses on unchecked fields, by which a job asks any scheduler for a gang."""
-    paths = (path for clause in clauses for path in re.findall(r"the field (\S+)", clause))
+def unchecked_gang_requests(paths: Iterable[str]) -> list[str]:
+    """Return those paths of unchecked fields by which a job asks any scheduler for a gang."""
     return [path for path in paths if _NATIVE_GANG_PATH.search(path) or _OTHER_GANG_PATH.search(path)]
 
 
 def has_unread_gang(manifest: Mapping[str, Any]) -> bool:
     """Whether a field of a job that ganger does not evaluate may ask for PodGroups of Kubernetes."""
-    return any(_NATIVE_GANG_PATH.search(clause) for clause in unchecked_clauses(manifest))
+    return any(_NATIVE_GANG_PATH.search(path) for path in unchecked_paths(manifest))
 
 
 def _without_defaults(manifest: Any, defaults: Mapping[str, str]) -> Any:

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from ganger.domain.kube.wording import first_few
+from ganger.interpreting.findings.commands import Command
 from ganger.interpreting.findings.finding import Quoted
 
 
@@ -35,7 +36,7 @@ class ScaleUpObstacle(NamedTuple):
     remedy: str
     distance: Distance = Distance.OTHER
     pools: tuple[str, ...] = ()
-    command: str = ""
+    command: Command | None = None
     details: tuple[str, ...] = ()
     other_remedies: tuple[str, ...] = ()
     provider_error: str = ""

@@ -10,7 +10,7 @@ from ganger.domain.kube.phrase import Audience, Phrase, Private, Ref, join_first
 from ganger.domain.kube.wording import by_count
 from ganger.domain.objects import Group, Pod
 from ganger.interpreting.findings.codes import Trait
-from ganger.interpreting.findings.commands import kubectl, kubectl_delete
+from ganger.interpreting.findings.commands import kubectl_delete, kubectl_on_objects
 from ganger.interpreting.findings.edits import DeleteObject, Edit
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Stage
 from ganger.interpreting.findings.headline import sort_headline_first
@@ -77,7 +77,7 @@ def deletion_of_all(stalled: Sequence[StalledJob]) -> Remedy | None:
     conditions = dict.fromkeys(f", if {each.condition}" for each in stalled if each.condition)
     return Remedy(
         kind=Fix.DELETE if any(each.kind == Fix.DELETE for each in deletions) else Fix.DELETE_OBJECT,
-        phrase=("delete ", *join_first_few(each.phrase[1:] for each in deletions), *conditions, *effects),
+        phrase=("delete ", *join_first_few(each.target for each in deletions), *conditions, *effects),
         edits=tuple(edit for each in deletions for edit in each.edits),
         subjects=tuple(subject for each in deletions for subject in each.subjects),
         commands=tuple(command for each in deletions for command in each.commands),
@@ -346,10 +346,11 @@ def _delete_pods_remedy(case: Case, pods: Sequence[Pod]) -> Remedy | None:
         return _delete_job_remedy(case, does_no_work=True)
     return Remedy(
         kind=Fix.DELETE,
-        phrase=("delete ", *_list_names(pods)),
+        action="delete ",
+        target=_list_names(pods),
         edits=tuple(DeleteObject(POD.name, pod.key) for pod in pods),
         subjects=(case.ref.subject,),
-        commands=(kubectl("delete", "pod", *(pod.name for pod in pods), namespace=case.ref.namespace),),
+        commands=(kubectl_on_objects("delete", [Ref.parse(pod.subject) for pod in pods]),),
         stops_no_work=True,
     )
 
@@ -357,7 +358,8 @@ def _delete_pods_remedy(case: Case, pods: Sequence[Pod]) -> Remedy | None:
 def _delete_workload_remedy(workload: Ref) -> Remedy:
     return Remedy(
         kind=Fix.DELETE_OBJECT,
-        phrase=("delete ", workload),
+        action="delete ",
+        target=(workload,),
         edits=(DeleteObject(KUEUE_WORKLOAD.name, workload.key),),
         subjects=(workload.subject,),
         commands=(kubectl_delete(workload, group=KUEUE_GROUP),),
@@ -370,7 +372,8 @@ def _delete_groups_remedy(groups: Sequence[Group]) -> Remedy:
     refs = [Ref.parse(group.subject) for group in groups]
     return Remedy(
         kind=Fix.DELETE_OBJECT,
-        phrase=("delete ", *_list_names(groups)),
+        action="delete ",
+        target=_list_names(groups),
         edits=tuple(DeleteObject(group.kind, group.key) for group in groups),
         subjects=tuple(each.subject for each in refs),
         commands=tuple(kubectl_delete(each, group=VOLCANO_POD_GROUP.kind.group) for each in refs),

@@ -4,7 +4,7 @@ from itertools import takewhile
 
 from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.objects import Pod
-from ganger.interpreting.findings.commands import kubectl, kubectl_on_object
+from ganger.interpreting.findings.commands import Command, kubectl_logs, kubectl_on_object
 from ganger.interpreting.findings.stops import FAILURES, Stop
 from ganger.interpreting.workloads.read_kinds.pod_status import stored_trouble_status
 from ganger.interpreting.workloads.reporters.kubelet import OOM_KILLED
@@ -60,7 +60,7 @@ def stop_of_first_failed_pod(case: Case) -> Stop | None:
     return next((stop for stop in last if stop.pod_uid in failed), None)
 
 
-def logs_of_first_failure(case: Case, *, otherwise: Pod) -> tuple[str, ...]:
+def logs_of_first_failure(case: Case, *, otherwise: Pod) -> tuple[Command, ...]:
     """Return the command for the log of the first failed Pod; of `otherwise` if it is gone or runs again."""
     stop = stop_of_first_failed_pod(case)
     pod = None if stop is None else first_pod_of(case, stop)
@@ -68,7 +68,7 @@ def logs_of_first_failure(case: Case, *, otherwise: Pod) -> tuple[str, ...]:
         pod = otherwise
     if is_evicted_by_kubelet(case, pod):  # the kubelet removes its containers, and with them the logs
         return (kubectl_on_object("describe", Ref.parse(pod.subject)),)
-    return (kubectl("logs", pod.name, "--all-containers", namespace=pod.namespace),)
+    return (kubectl_logs(Ref.parse(pod.subject), "--all-containers"),)
 
 
 def is_evicted_by_kubelet(case: Case, pod: Pod) -> bool:

@@ -1,9 +1,9 @@
 """Says why another Pod or Deployment, which a job depends on, does not run. It gets the ordinary checks."""
 
-import shlex
 from typing import NamedTuple
 
 from ganger.domain.kube.phrase import Audience, Phrase, Private, Ref
+from ganger.interpreting.findings.commands import Command
 from ganger.interpreting.findings.finding import Effect, Finding, Remedy, Stage
 from ganger.interpreting.findings.headline import sort_headline_first
 from ganger.interpreting.findings.remedy_kinds import RemedyKind
@@ -28,7 +28,7 @@ class Obstacle(NamedTuple):
 
     def remedy(self, kind: RemedyKind) -> Remedy:
         """Return the first cure of the cause, if it has one, and the command for the whole answer."""
-        commands: tuple[str, ...] = (ganger_why_command(self.ref),)
+        commands: tuple[Command, ...] = (ganger_why_command(self.ref),)
         if not self.cause.remedies:
             return Remedy(kind=kind, phrase=("find out why ", self.ref, " is not running"), commands=commands)
         cure = self.cause.remedies[0]
@@ -57,8 +57,8 @@ def diagnose_obstacle(case: Case, ref: Ref) -> Obstacle | None:
     return known[ref]
 
 
-def ganger_why_command(ref: Ref) -> str:
-    return shlex.join(("ganger", "why", f"{ref.kind.lower()}/{ref.name}", "-n", ref.namespace))
+def ganger_why_command(ref: Ref) -> Command:
+    return Command("ganger", "why", (f"{ref.kind.lower()}/{ref.name}",), ref.namespace, targets=(ref,))
 
 
 def _new_obstacle_cache(_: Case) -> dict[Ref, Obstacle | None]:

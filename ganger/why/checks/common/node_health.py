@@ -11,7 +11,7 @@ from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.objects import Pod
 from ganger.domain.state.gpu.stuck_pods import is_node_unreachable
 from ganger.domain.state.state import State
-from ganger.interpreting.findings.commands import kubectl
+from ganger.interpreting.findings.commands import kubectl_describe_node, kubectl_logs
 from ganger.interpreting.findings.finding import Fix, Quoted, Remedy
 from ganger.interpreting.workloads.jobs.lasting_kinds import is_daemon_set
 from ganger.interpreting.workloads.jobs.per_state import once_per_state
@@ -81,7 +81,7 @@ def read_pod_log_remedy(pod: Pod) -> Remedy:
         kind=Fix.READ_LOGS,
         phrase=("read the log of ", Ref.parse(pod.subject)),
         subjects=(pod.subject,),
-        commands=(kubectl("logs", pod.name, "--all-containers", namespace=pod.namespace),),
+        commands=(kubectl_logs(Ref.parse(pod.subject), "--all-containers"),),
     )
 
 
@@ -138,5 +138,5 @@ def stuck_pod_remedies(state: State, pods: Sequence[Pod]) -> tuple[Remedy, ...]:
     look = f"check the kubelet and the container runtime of {first_few(nodes)}"
     if all(is_node_unreachable(state, node) for node in nodes):
         look = f"bring {first_few(nodes)} back, or {_IF_SHUT_DOWN}"
-    commands = () if state.observed is None else (kubectl("describe", "node", nodes[0]),)
+    commands = () if state.observed is None else (kubectl_describe_node(nodes[0]),)
     return untested_remedy(Fix.REPAIR_NODE, look, *commands)

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from ganger.domain.kube.phrase import Phrase, Private, Ref
 from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.objects import Pod
-from ganger.interpreting.findings.commands import kubectl, kubectl_on_object
+from ganger.interpreting.findings.commands import Command, kubectl, kubectl_logs, kubectl_on_object
 from ganger.interpreting.findings.finding import Finding, Fix, Remedy
 from ganger.interpreting.redaction.pseudonyms import is_like_pseudonym
 from ganger.interpreting.workloads.jobs.operators import OperatorSignature, looks_like_operator
@@ -77,8 +77,8 @@ def find_operator_pod(case: Case, operator: OperatorSignature) -> Ref | None:
     return Ref.parse(_preferred_operator_pod(case, found).subject) if found and found.pods else None
 
 
-def kubectl_logs_command(pod: Ref) -> str:
-    return kubectl("logs", pod.name, "--all-containers", namespace=pod.namespace)
+def kubectl_logs_command(pod: Ref) -> Command:
+    return kubectl_logs(pod, "--all-containers")
 
 
 def is_untouched_by_controller(case: Case) -> bool:
@@ -192,7 +192,7 @@ def _diagnose_operator_state(case: Case, installation: Installation) -> _Diagnos
     ref = installation.ref
     if were_all_pods_read(case):
         return _diagnosis_from(_unexplained_outage(ref, "has no Pod"))
-    logs = kubectl("logs", f"deployment/{ref.name}", "--all-containers", namespace=ref.namespace)
+    logs = kubectl_logs(Ref("Deployment", ref.namespace, ref.name), "--all-containers")
     return _refer_to_log(ref, "exists, but its Pods were not read", logs)
 
 
@@ -216,6 +216,6 @@ def _diagnosis_from(outage: Outage) -> _Diagnosis:
     return _Diagnosis(clauses, [outage.remedy], (outage.ref, _BY_NAME, *outage.state))
 
 
-def _refer_to_log(ref: Ref, state: str, command: str) -> _Diagnosis:
+def _refer_to_log(ref: Ref, state: str, command: Command) -> _Diagnosis:
     remedy = Remedy(kind=Fix.CHECK_CONTROLLER, phrase=("read the log of ", ref), commands=(command,))
     return _Diagnosis([(ref, _BY_NAME, state)], [remedy])

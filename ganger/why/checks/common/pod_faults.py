@@ -8,6 +8,7 @@ from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.wording import by_count, first_few, its_pods_clause
 from ganger.domain.objects import POD_GROUP, Pod
+from ganger.interpreting.findings.commands import Command
 from ganger.interpreting.findings.finding import Effect, Finding, Quoted, Remedy
 from ganger.interpreting.findings.remedy_kinds import RemedyKind
 from ganger.interpreting.workloads.jobs.job_view import JobView
@@ -136,7 +137,7 @@ def total_pod_count(job: JobView) -> int:
     return job.wanted or len(job.pods)
 
 
-def untested_remedy(kind: RemedyKind, text: str, *commands: str) -> tuple[Remedy, ...]:
+def untested_remedy(kind: RemedyKind, text: str, *commands: Command) -> tuple[Remedy, ...]:
     """Return a tuple with one remedy that cannot be tested on a copy of the cluster."""
     return (Remedy(kind=kind, phrase=(text,), commands=commands),)
 

@@ -14,7 +14,7 @@ from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
-from ganger.interpreting.findings.commands import kubectl
+from ganger.interpreting.findings.commands import Command, kubectl, kubectl_logs
 from ganger.interpreting.findings.finding import Finding, Fix, Quoted, Remedy, Stage
 from ganger.interpreting.workloads.jobs.operators import OperatorSignature
 from ganger.interpreting.workloads.jobs.per_state import once_per_state
@@ -42,7 +42,7 @@ class ClusterComponent(NamedTuple):
 
     name: str
     pods: OperatorSignature = OperatorSignature("(?!)")
-    usual_logs: str = ""
+    usual_logs: Command | None = None
     is_own_pod: Callable[[Pod], bool] | None = None
     """A further test of its Pods, if their names are not enough."""
 
@@ -55,7 +55,7 @@ def _control_plane_component(name: str) -> ClusterComponent:
 KUEUE: Final = ClusterComponent(
     "Kueue's controller",
     OperatorSignature("kueue-controller"),
-    kubectl("logs", "deployment/kueue-controller-manager", namespace="kueue-system"),
+    kubectl_logs(Ref("Deployment", "kueue-system", "kueue-controller-manager")),
 )
 
 

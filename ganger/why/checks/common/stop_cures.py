@@ -4,8 +4,9 @@ from collections import Counter
 from collections.abc import Callable, Iterable
 from typing import Final
 
+from ganger.domain.kube.phrase import Ref
 from ganger.interpreting.describing.stop_words import describe_detail, probe_name
-from ganger.interpreting.findings.commands import kubectl
+from ganger.interpreting.findings.commands import Command, kubectl, kubectl_describe_node, kubectl_logs
 from ganger.interpreting.findings.finding import Fix, Remedy
 from ganger.interpreting.findings.remedy_kinds import RemedyKind
 from ganger.interpreting.findings.stops import POD_LIMITS, Stop, StopCause, StopDetail, StopSign
@@ -47,7 +48,7 @@ def find_suspect_node(stops: Iterable[Stop]) -> str | None:
 
 def suspect_node_cure(node: str) -> Remedy:
     text = f"check node {node}, because different Pods failed first on it, while their peers ran elsewhere"
-    return _cure(Fix.REPAIR_NODE, text, kubectl("describe", "node", node))
+    return _cure(Fix.REPAIR_NODE, text, kubectl_describe_node(node))
 
 
 def pod_limit_cure(stop: Stop | StopSign) -> Remedy:
@@ -59,7 +60,7 @@ def pod_limit_cure(stop: Stop | StopSign) -> Remedy:
 
 def reboot_cure(node: str) -> Remedy:
     text = f"ask your administrator why node {node} rebooted, and save checkpoints"
-    return _cure(Fix.REPAIR_NODE, text, kubectl("describe", "node", node))
+    return _cure(Fix.REPAIR_NODE, text, kubectl_describe_node(node))
 
 
 def restart_rule_cure() -> Remedy:
@@ -67,7 +68,7 @@ def restart_rule_cure() -> Remedy:
     return _cure(Fix.READ_LOGS, text)
 
 
-def _cure(kind: RemedyKind, text: str, *commands: str) -> Remedy:
+def _cure(kind: RemedyKind, text: str, *commands: Command) -> Remedy:
     return Remedy(kind=kind, phrase=(text,), commands=commands)
 
 
@@ -154,7 +155,7 @@ def _against_failed_container(case: Case, stop: Stop) -> Remedy:
     options = ["-c", stop.container] if stop.container else ["--all-containers"]
     if not pod.terminal:
         options.append("--previous")
-    return _cure(Fix.READ_LOGS, text, kubectl("logs", pod.name, *options, namespace=pod.namespace))
+    return _cure(Fix.READ_LOGS, text, kubectl_logs(Ref.parse(pod.subject), *options))
 
 
 def _against_restart(case: Case, stop: Stop) -> Remedy:

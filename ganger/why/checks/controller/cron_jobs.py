@@ -247,8 +247,8 @@ class CronJobHasNoJobCheck(Check):
         else:
             fate = "is gone" if case.has_read_kind(BatchJobReader.declared) else "was not read"
             clauses.append((f"its Job of {last} {fate}, and has not succeeded",))
-        name, namespace = top.ref.name, top.ref.namespace
-        command = kubectl("create", "job", f"{name}-now", f"--from=cronjob/{name}", namespace=namespace)
+        name = top.ref.name
+        command = kubectl("create", "job", f"{name}-now", f"--from=cronjob/{name}", targets=[top.ref])
         yield Finding(
             code=Code.CONTROLLER_NO_JOB_YET,
             status=Effect.WAITS,

@@ -13,7 +13,7 @@ from ganger.domain.objects import Pod
 from ganger.history.history import newest_event_of
 from ganger.interpreting.describing.stop_words import describe_stop_as_cause, time_run_suffix
 from ganger.interpreting.findings.codes import Code
-from ganger.interpreting.findings.commands import kubectl_on_object
+from ganger.interpreting.findings.commands import Command, kubectl_on_object
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Quoted, Remedy, Stage, Topic
 from ganger.interpreting.findings.stops import (
     FAILURES,
@@ -110,7 +110,9 @@ class JobEndedCheck(Check):
                 if top is not None and top.restarts and not top.has_ended:
                     yield _restarting_finding(case, part)
                 elif part.facts.resume:
-                    yield with_volcano_policy(case, part, _aborted_finding(part, part.facts, said), None)
+                    yield with_volcano_policy(
+                        case, part, _aborted_finding(part, part.facts.resume, said), None
+                    )
                 elif said.reason == "DeadlineExceeded":
                     yield _deadline_exceeded_finding(case, part, part.facts, said)
                 else:
@@ -156,14 +158,14 @@ def _restarting_finding(case: Case, part: JobPart) -> Finding:
     )
 
 
-def _aborted_finding(part: JobPart, facts: JobFacts, said: Quoted) -> Finding:
+def _aborted_finding(part: JobPart, resume: Command, said: Quoted) -> Finding:
     return Finding(
         code=Code.CONTROLLER_SUSPENDED,
         status=Effect.BLOCKS,
         summary=("it was suspended or aborted",),
         clauses=((part.ref, f" stopped{_at_time_suffix(said)}, and creates no Pods until it is resumed"),),
         said=said if said.message else None,
-        remedies=(Remedy(kind=Fix.RESUME, phrase=("resume ", part.ref), commands=(facts.resume,)),),
+        remedies=(Remedy(kind=Fix.RESUME, phrase=("resume ", part.ref), commands=(resume,)),),
         results_from=(Stage.STARTUP,),
     )
 

@@ -10,7 +10,7 @@ from ganger.domain.kube.wording import format_gpus, gpu_noun
 from ganger.domain.objects import Pod
 from ganger.domain.state.stored_manifests import creation_time_or
 from ganger.interpreting.findings.codes import Code
-from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Topic
+from ganger.interpreting.findings.finding import SUBMIT_AGAIN, Effect, Finding, Fix, Remedy, Topic
 from ganger.interpreting.gpus.cards import to_card_count
 from ganger.interpreting.workloads.jobs.reader import JobPart, OperatorProgress
 from ganger.interpreting.workloads.jobs.readers.ray import RayJobReader, is_ray_head
@@ -89,7 +89,7 @@ def _last_exit_of_ray(case: Case, head: Pod) -> int:
 
 
 def _lost_job_finding(case: Case, loss: Phrase, ended: Phrase, submitted: int) -> Finding:
-    remedy = Remedy(kind=Fix.RESUBMIT, phrase=("delete ", case.job.parts[0].ref, ", and submit it again"))
+    remedy = Remedy(kind=Fix.RESUBMIT, phrase=("delete ", case.job.parts[0].ref, SUBMIT_AGAIN))
     heads = {pod.uid for pod in case.job.pods if is_ray_head(pod)}
     if stops := [stop for stop in case.stops.stops if stop.pod_uid in heads and stop.at > submitted]:
         cure = cure_for(case, stops[0])

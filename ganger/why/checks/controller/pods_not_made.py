@@ -10,7 +10,7 @@ from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.wording import by_count, count_noun, first_few, its_pods_clause
 from ganger.domain.state.gpu.job_records import LONGEST_JOB_BACKOFF_US
 from ganger.interpreting.findings.codes import Code
-from ganger.interpreting.findings.commands import kubectl
+from ganger.interpreting.findings.commands import kubectl_on_object
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Stage
 from ganger.interpreting.workloads.jobs.reader import JobPart, PodRole, is_active, role_index
 from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader
@@ -244,7 +244,7 @@ def _not_resumed_by_kueue_finding(case: Case, part: JobPart) -> Finding:
             compare = (
                 f"compare the labels of Namespace {case.ref.namespace} with managedJobsNamespaceSelector"
             )
-            look = kubectl("get", "namespace", case.ref.namespace, "--show-labels")
+            look = kubectl_on_object("get", Ref("Namespace", "", case.ref.namespace), "--show-labels")
             remedies = (
                 Remedy(
                     kind=Fix.CHECK_CONTROLLER,

@@ -8,7 +8,7 @@ from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.wording import first_few
 from ganger.interpreting.creation.pod_security import ENFORCE_LABEL, level_in_label, pod_security_violations
 from ganger.interpreting.findings.codes import Code
-from ganger.interpreting.findings.commands import kubectl_on_object
+from ganger.interpreting.findings.commands import kubectl_mark
 from ganger.interpreting.findings.edits import ChangeObject, Manifest
 from ganger.interpreting.findings.finding import Fix, Remedy
 from ganger.interpreting.workloads.creation.missing_pods import MissingPods
@@ -92,5 +92,5 @@ def _lower_security_level_remedy(case: Case, of_baseline: list[str]) -> Remedy:
         else (),
         subjects=(ref.subject,),
         after=level,
-        commands=(kubectl_on_object("label", ref, "--overwrite", f"{ENFORCE_LABEL}={level}"),),
+        commands=(kubectl_mark("label", [ref], "--overwrite", f"{ENFORCE_LABEL}={level}"),),
     )

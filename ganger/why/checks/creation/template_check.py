@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import its_pods_clause
-from ganger.interpreting.findings.commands import kubectl_on_object
+from ganger.interpreting.findings.commands import Command, kubectl_mark
 from ganger.interpreting.findings.edits import DeleteObject
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.interpreting.workloads.creation.missing_pods import (
@@ -143,15 +143,13 @@ def awaits_controller_retry_findings(case: Case, refusal: CreationRefusal) -> It
         )
 
 
-def _trigger_reconcile_commands(case: Case) -> tuple[str, ...]:
+def _trigger_reconcile_commands(case: Case) -> tuple[Command, ...]:
     """Return a kubectl command that makes the job's controller retry at once; empty if none would."""
     top = case.job.parts[0]
     if top.reader is None or not top.reader.retries_on_change:
         return ()
     note = f"retried-at={rfc3339(case.now)}"
-    return (
-        kubectl_on_object("annotate", top.ref, note, "--overwrite", group=top.reader.declared.kind.group),
-    )
+    return (kubectl_mark("annotate", [top.ref], note, "--overwrite", group=top.reader.declared.kind.group),)
 
 
 def are_templates_readable(case: Case) -> bool:

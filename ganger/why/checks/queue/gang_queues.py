@@ -18,6 +18,7 @@ from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.wording import first_few
 from ganger.interpreting.describing.figures import CauseKind
 from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.commands import Command
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.interpreting.findings.quota_shortage import QuotaHolder, QuotaRow, QuotaShortage, deciding_rows
 from ganger.interpreting.findings.shortage import Horizon
@@ -139,7 +140,7 @@ class GangQueueCheck(Check):
             finding = self.unusable_queue_finding(why, ("create ", queue_ref(name)))
             yield replace(finding, absent=(f"Queue {name}",))
 
-    def unusable_queue_finding(self, why: Phrase, remedy: Phrase, *commands: str) -> Finding:
+    def unusable_queue_finding(self, why: Phrase, remedy: Phrase, *commands: Command) -> Finding:
         return Finding(
             code=Code.QUEUE_UNUSABLE,
             status=Effect.BLOCKS,

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from ganger.domain.kube.wording import by_count, count_noun
 from ganger.interpreting.describing.figures import CauseKind
 from ganger.interpreting.findings.codes import Code
-from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Stage
+from ganger.interpreting.findings.finding import SUBMIT_AGAIN, Effect, Finding, Fix, Remedy, Stage
 from ganger.interpreting.workloads.gang_systems.adapter import GangSystemAdapter
 from ganger.interpreting.workloads.gang_systems.missing_quota import (
     parse_missing_quota,
@@ -134,7 +134,7 @@ def _incomplete_slice_finding(case: Case, unit: SchedulingUnit) -> Finding | Non
                 status=Effect.BLOCKS,
                 summary=(f"{name} has {pods}, which is not a multiple of its slice size {size}",),
                 clauses=((f"Kueue has admitted it, but releases only whole slices ({whole} of {pods})",),),
-                remedies=(Remedy(kind=Fix.CHANGE_TEMPLATE, phrase=(f"{change}, and submit it again",)),),
+                remedies=(Remedy(kind=Fix.CHANGE_TEMPLATE, phrase=(change, SUBMIT_AGAIN)),),
             )
     return None
 

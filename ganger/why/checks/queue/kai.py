@@ -13,7 +13,7 @@ from ganger.domain.kube.times import LATEST, rfc3339
 from ganger.domain.objects import POD_GROUP
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.edits import ChangeObject, DeleteObject, Manifest
-from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Stage
+from ganger.interpreting.findings.finding import SUBMIT_AGAIN, Effect, Finding, Fix, Remedy, Stage
 from ganger.interpreting.quota.gang_queues import GangQueues, QueuedGang, QuotaOverrun, sum_by_resource
 from ganger.interpreting.quota.kai import (
     NOT_PREEMPTIBLE_FROM,
@@ -255,8 +255,8 @@ class ReclaimAnalysis:
         wait = Remedy(kind=Fix.WAIT, phrase=(f"wait until {rfc3339(until)}",))
         remedies = [_with_kai_victims_deleted(wait, victims)]
         if not protected:
-            how = "remove the annotation kai.scheduler/preemption-delay, and submit it again"
-            remedies.append(_with_kai_victims_deleted(Remedy(kind=Fix.RESUBMIT, phrase=(how,)), victims))
+            how = ("remove the annotation kai.scheduler/preemption-delay", SUBMIT_AGAIN)
+            remedies.append(_with_kai_victims_deleted(Remedy(kind=Fix.RESUBMIT, phrase=how), victims))
         return _no_reclaim_finding(summary, delays.values(), remedies)
 
     def _fair_share_findings(self, others: Sequence[KaiVictim]) -> Iterator[Finding]:
@@ -352,8 +352,8 @@ class ReclaimAnalysis:
             ) is None:
                 return
             where = f"the annotation {KAI_MINIMUM}" if case.ref.kind == "Job" else "its minimum"
-            phrase = (*remedy.phrase[:3], f", lower {where} to match, and submit it again")
-            remedy = replace(remedy, phrase=phrase, commands=())
+            follow_up = (f", lower {where} to match", SUBMIT_AGAIN)
+            remedy = replace(remedy.reworded(remedy.action, remedy.target, follow_up), commands=())
         yield _with_kai_victims_deleted(
             replace(remedy, edits=(edit, *remedy.edits)), self._victims_for_gang_size(size) or ()
         )

@@ -1,6 +1,5 @@
 """A gang that a Queue of Volcano gates."""
 
-import shlex
 from collections.abc import Iterator, Sequence
 from functools import partial
 from heapq import nlargest
@@ -12,6 +11,7 @@ from ganger.domain.kube.phrase import Phrase, join_first_few
 from ganger.domain.kube.readable_amounts import gpus_first_key, round_up_to_quota_unit
 from ganger.domain.kube.resources import to_quantity
 from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.commands import Command
 from ganger.interpreting.findings.finding import Finding, Fix, Remedy, Stage
 from ganger.interpreting.quota.gang_queues import GangQueues, QueuedGang, QuotaOverrun
 from ganger.interpreting.quota.volcano import (
@@ -71,7 +71,9 @@ class VolcanoQueueCheck(GangQueueCheck):
     def findings_for_gang(self, case: Case, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
         queue = queue_ref(gang.queue)
         if (state := tree.queues[gang.queue].state) != "Open":
-            command = shlex.join(("vcctl", "queue", "operate", "-a", "open", "-n", gang.queue))
+            command = Command(
+                "vcctl", "queue", ("operate", "-a", "open", "-n", gang.queue), spans_cluster=True
+            )
             how = state.lower() if state in ("Closed", "Closing") else f"not open (its state is {state})"
             yield self.unusable_queue_finding(("Volcano's ", queue, f" is {how}"), ("open ", queue), command)
         if uses_capacity_plugin(tree):

@@ -19,7 +19,7 @@ from ganger.domain.state.state import State
 from ganger.interpreting.describing.avoided_nodes import describe_avoided_node, describe_node_rejection
 from ganger.interpreting.describing.figures import CauseKind
 from ganger.interpreting.findings.codes import Code
-from ganger.interpreting.findings.commands import kubectl, kubectl_on_object
+from ganger.interpreting.findings.commands import kubectl, kubectl_describe_node, kubectl_on_object
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Refusal, Remedy
 from ganger.interpreting.workloads.controllers.free_room import FreeRoom
 from ganger.interpreting.workloads.jobs.per_state import once_per_state
@@ -154,7 +154,7 @@ def _inspect_node_remedies(case: Case, node: str, record: NodeRefusal | DeviceEr
             kubectl("get", "validatingadmissionpolicies,validatingwebhookconfigurations"),
         )
     what = "the devices and the device plugin" if reason == DEVICE_ERROR else "the kubelet"
-    return untested_remedy(Fix.REPAIR_NODE, f"check {what} of {node}", kubectl("describe", "node", node))
+    return untested_remedy(Fix.REPAIR_NODE, f"check {what} of {node}", kubectl_describe_node(node))
 
 
 def _reported_avoidance_finding(case: Case, unit: SchedulingUnit) -> Finding:

@@ -8,6 +8,7 @@ from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
 from ganger.domain.objects import Group, Pod
 from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.commands import kubectl_set_field
 from ganger.interpreting.findings.edits import Manifest, RewriteGroup
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Refusal, Remedy
 from ganger.interpreting.workloads.gang_systems.coscheduling import (
@@ -124,8 +125,7 @@ def _removal_remedy(case: Case, group: Group, ref: Ref) -> Remedy:
         manifest["spec"].pop(MIN_RESOURCES, None)
 
     phrase: Phrase = ("remove spec.minResources from ", ref)
-    patch = """--type=merge -p '{"spec":{"minResources":null}}'"""
-    commands = [f"kubectl patch podgroup.scheduling.x-k8s.io {ref.name} -n {ref.namespace} {patch}"]
+    commands = [kubectl_set_field(ref, ("spec", MIN_RESOURCES), None, group="scheduling.x-k8s.io")]
     if case.trial().manifest_at(group.manifest)["metadata"].get("ownerReferences"):
         phrase, commands = ("submit the job again without minResources for ", ref), []
     return Remedy(

@@ -12,7 +12,7 @@ from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.codes import Code
-from ganger.interpreting.findings.commands import kubectl
+from ganger.interpreting.findings.commands import kubectl, kubectl_on_object
 from ganger.interpreting.findings.edits import Manifest
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.interpreting.findings.shortage import Horizon, NodeShortage
@@ -299,7 +299,7 @@ def _blame_failing_driver_pod(provider: Pod, lack: _ResourceFault) -> _ResourceF
         kind=Fix.REPAIR_DEVICES,
         phrase=("repair ", ref),
         subjects=(provider.subject,),
-        commands=(kubectl("describe", "pod", provider.name, namespace=provider.namespace),),
+        commands=(kubectl_on_object("describe", Ref.parse(provider.subject)),),
     )
     fails = (ref, f", which seems to be the driver or device plugin of {provider.node}, is failing")
     remedies = (repair, *lack.remedies)
@@ -434,7 +434,9 @@ def _gpu_memory_fact_remedy_pairs(memory: dict[str, int]) -> Iterator[tuple[str,
         text = f"label {first_few(unknown)} with {_LABEL}, in MiB for one GPU, as GPU Feature Discovery does"
         yield (
             f"KAI finds no number in the label {_LABEL} of {first_few(unknown)}",
-            untested_remedy(Fix.LABEL_GPU_MEMORY, text, kubectl("get", "nodes", "-L", _LABEL))[0],
+            untested_remedy(Fix.LABEL_GPU_MEMORY, text, kubectl("get", "nodes", "-L", _LABEL, kind="Node"))[
+                0
+            ],
         )
     if most := max(memory.values()):
         yield (

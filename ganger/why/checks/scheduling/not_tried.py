@@ -24,7 +24,7 @@ from ganger.interpreting.describing.next_try import (
 from ganger.interpreting.describing.stop_words import describe_stop
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.edits import Manifest, RecreateObjects
-from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Stage
+from ganger.interpreting.findings.finding import RECREATE, Effect, Finding, Fix, Remedy, Stage
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import is_finished_or_remote, is_workload_admitted
 from ganger.why.case.same_cause import causes_in_messages
@@ -333,7 +333,7 @@ def _correct_parent_remedy(orphans: list[Group], parent: Group) -> Remedy:
     names = join_first_few((Ref.parse(each.subject),) for each in orphans)
     return Remedy(
         kind=Fix.CORRECT_VALUE,
-        phrase=("recreate ", *names, f" with {_PARENT_FIELD} {parent.name}"),
+        phrase=(RECREATE, *names, f" with {_PARENT_FIELD} {parent.name}"),
         edits=(RecreateObjects((), tuple((each.kind, each.key) for each in orphans), set_parent),),
         subjects=tuple(each.subject for each in orphans),
     )

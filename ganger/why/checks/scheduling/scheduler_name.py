@@ -16,7 +16,7 @@ from ganger.domain.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.edits import Manifest
-from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
+from ganger.interpreting.findings.finding import RECREATE, Effect, Finding, Fix, Remedy
 from ganger.interpreting.workloads.jobs.job_view import root_group_of
 from ganger.interpreting.workloads.jobs.per_state import once_per_state
 from ganger.interpreting.workloads.read_kinds.events import KUBE_EVENT, events_about
@@ -183,7 +183,7 @@ def _one_scheduler_remedy(case: Case, mixed: _MixedMembers) -> Remedy:
     if has_templates and owners == [case.ref]:
         return _change_scheduler_remedy(case, mixed.odd, mixed.scheduler)
     pods = [Ref.parse(pod.subject) for pod in mixed.odd]
-    action: Phrase = (f"recreate {format_pod_names(mixed.odd)}",)
+    action: Phrase = (RECREATE, format_pod_names(mixed.odd))
     if has_templates:
         action = ("submit ", *join_first_few((owner,) for owner in owners))
     return replace(

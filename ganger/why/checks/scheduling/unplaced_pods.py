@@ -14,7 +14,7 @@ from ganger.interpreting.describing.figures import CauseKind, VerdictKind
 from ganger.interpreting.describing.next_try import describe_minimum_and_count
 from ganger.interpreting.findings.codes import Trait, codes_with
 from ganger.interpreting.findings.edits import Edit, RecreateObjects, Rewrite
-from ganger.interpreting.findings.finding import Effect, Finding, Refusal, Remedy
+from ganger.interpreting.findings.finding import RECREATE, Effect, Finding, Refusal, Remedy
 from ganger.interpreting.findings.remedy_kinds import Fix, RemedyKind
 from ganger.interpreting.findings.shortage import Horizon
 from ganger.interpreting.workloads.jobs.job_view import JobView
@@ -77,7 +77,12 @@ def change_pod_spec_remedy(
         if all(pod.key in case.state.pods for pod in pods):
             edits = (RecreateObjects(tuple(pod.key for pod in pods), (), lambda pod: rewrite(pod["spec"])),)
         return Remedy(
-            kind=kind, phrase=(f"recreate the {by_count(len(pods), 'Pod', 'Pods')} {change}",), edits=edits
+            kind=kind,
+            phrase=(
+                RECREATE,
+                f"the {by_count(len(pods), 'Pod', 'Pods')} {change}",
+            ),
+            edits=edits,
         )
     paths = [role.path for role in top.facts.roles] if top.facts else []
     edits = template_edits(top, paths, lambda template: rewrite(template.get("spec") or {}))

@@ -14,7 +14,7 @@ from ganger.domain.kube.kinds import RESOURCE_CLAIM_TEMPLATE
 from ganger.domain.kube.phrase import Private, Ref
 from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
-from ganger.interpreting.findings.commands import kubectl, kubectl_on_object
+from ganger.interpreting.findings.commands import Command, kubectl, kubectl_on_object
 from ganger.interpreting.findings.finding import Fix, Quoted, Remedy
 from ganger.interpreting.findings.remedy_kinds import RemedyKind
 from ganger.interpreting.workloads.jobs.per_state import once_per_state
@@ -55,7 +55,7 @@ def diagnose_domain_daemon(case: Case, pod: Pod) -> tuple[str, Remedy]:
     )
 
 
-def _daemon_remedy(kind: RemedyKind, step: str, daemon: Ref, command: str) -> Remedy:
+def _daemon_remedy(kind: RemedyKind, step: str, daemon: Ref, command: Command) -> Remedy:
     phrase = (Private(daemon, "", "ask your administrator to "), f"{step} the daemon, ", daemon)
     return Remedy(kind=kind, phrase=phrase, subjects=(daemon.subject,), commands=(command,))
 

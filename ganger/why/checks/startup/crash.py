@@ -10,7 +10,7 @@ from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.objects import Pod
 from ganger.interpreting.describing.stop_words import RESTARTED_BY_RULE, describe_stop_as_cause
 from ganger.interpreting.findings.codes import Code
-from ganger.interpreting.findings.commands import kubectl
+from ganger.interpreting.findings.commands import kubectl_logs
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.interpreting.findings.stops import OWN_FAILURES, Stop
 from ganger.interpreting.workloads.read_kinds.events import events_about
@@ -69,7 +69,7 @@ class CrashAtStartCheck(StartupCheck):
             if container.is_init and not is_init
             else describe_container(container)
         )
-        logs = kubectl("logs", stuck.pod.name, "-c", container.name, namespace=stuck.pod.namespace)
+        logs = kubectl_logs(stuck.ref, "-c", container.name)
         quote = stuck.quote_kubelet(container.waits or ended.reason, ended.message or container.message)
         events = events_about(case.state, stuck.pod.namespace, stuck.pod.uid, with_notes=True)
         if ended.reason == kubelet.OOM_KILLED:

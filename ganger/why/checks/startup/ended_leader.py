@@ -10,7 +10,7 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.objects import Pod
 from ganger.interpreting.findings.codes import Code
-from ganger.interpreting.findings.commands import kubectl
+from ganger.interpreting.findings.commands import kubectl_logs
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Topic
 from ganger.interpreting.workloads.jobs.reader import JobFacts, is_active
 from ganger.why.case.case import Case
@@ -95,7 +95,7 @@ def _remedy_for_ended_leader(case: Case, leader: Pod) -> Remedy:
     if stop is not None and stop.pod != leader.name and leader.name in stop.pods:
         return cure_for(case, stop)
     phrase = ("read the log of ", Ref.parse(leader.subject), " to see why it exited without its workers")
-    logs = kubectl("logs", leader.name, namespace=leader.namespace)
+    logs = kubectl_logs(Ref.parse(leader.subject))
     return Remedy(kind=Fix.READ_LOGS, phrase=phrase, commands=(logs,))
 
 

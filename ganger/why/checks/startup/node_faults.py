@@ -5,7 +5,7 @@ from typing import Final
 from ganger.domain.kube.phrase import Phrase
 from ganger.interpreting.describing.stop_words import describe_kubelet_eviction
 from ganger.interpreting.findings.codes import Code
-from ganger.interpreting.findings.commands import kubectl, kubectl_delete
+from ganger.interpreting.findings.commands import kubectl_delete, kubectl_describe_node
 from ganger.interpreting.findings.remedy_kinds import Fix
 from ganger.interpreting.findings.stops import POD_LIMITS
 from ganger.interpreting.workloads.reporters import kubelet
@@ -56,7 +56,7 @@ class RejectedByKubeletCheck(StartupCheck):
         message, node = stuck.status.get("message") or "", str(stuck.pod.node)
         clauses: list[Phrase] = []
         then = "" if stuck.is_replaced else ", then run the Pods again"
-        remedies = untested_remedy(Fix.REPAIR_NODE, remedy + then, kubectl("describe", "node", node))
+        remedies = untested_remedy(Fix.REPAIR_NODE, remedy + then, kubectl_describe_node(node))
         if sysctl := kubelet.parse_forbidden_sysctl(message):
             meaning = f"the node does not allow the sysctl {sysctl}"
             remedies = (
@@ -161,6 +161,6 @@ class LostNodeCheck(StartupCheck):
             state_of_node = "unreachable"
             why, quote = "the kubelet is not responding, so the phase Running is out of date", None
         remedy = untested_remedy(
-            Fix.REPAIR_NODE, "repair the node, or delete these Pods", kubectl("describe", "node", node)
+            Fix.REPAIR_NODE, "repair the node, or delete these Pods", kubectl_describe_node(node)
         )
         return PodFault(self.codes[0], OfNodes("is", "are", state_of_node), ((why,),), remedy, quote)

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from ganger.interpreting.findings.commands import kubectl, kubectl_on_object
+from ganger.interpreting.findings.commands import kubectl_logs, kubectl_on_object
 from ganger.interpreting.findings.finding import Effect, Fix, Quoted
 from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
 from ganger.interpreting.workloads.reporters import kubelet
@@ -27,7 +27,7 @@ class InitContainerRunningCheck(StartupCheck):
         if container is None or stuck.pod.phase != "Pending":
             return None
         name = describe_container(container)
-        logs = kubectl("logs", stuck.pod.name, "-c", container.name, namespace=stuck.pod.namespace)
+        logs = kubectl_logs(stuck.ref, "-c", container.name)
         return PodFault(
             self.codes[0],
             (f"{name} is still running", " after a restart" if container.restarts else ""),

@@ -20,6 +20,7 @@ from ganger.interpreting.workloads.jobs.unchecked_fields import (
     has_unread_gang,
     unchecked_clauses,
     unchecked_fields_of_pod,
+    unchecked_paths,
     with_unchecked_fields,
 )
 from ganger.interpreting.workloads.trimming.declaration import FieldContent, Fields, ReadKind, fields
@@ -69,6 +70,7 @@ class AppWrapperReader(GeneralReader):
             minimum=None if inner[1:] else inner[0].minimum,  # one job's spare Pods do not help another
             makes=sum((Counter(each.makes) for each in inner), Counter[str]()),
             unchecked=tuple(clause for each in inner for clause in each.unchecked),
+            unchecked_paths=tuple(path for each in inner for path in each.unchecked_paths),
             assumed=tuple(sentence for each in inner for sentence in each.assumed),
             adds_ports=any(each.adds_ports for each in inner),
             other_gang=next((each.other_gang for each in inner if each.other_gang), ""),
@@ -112,6 +114,7 @@ class AppWrapperReader(GeneralReader):
             owner = OwnerKind(reader.declared.kind.api_version, reader.declared.kind.name)
             roles = tuple(role._replace(owner=role.owner or owner) for role in facts.roles)
             facts = facts._replace(roles=roles, makes={**facts.makes, kind: 1}, unchecked=unchecked)
+            facts = facts._replace(unchecked_paths=(*facts.unchecked_paths, *unchecked_paths(job)))
             return _Component(facts, reader.roles_for_quota(job, facts))
         roles = tuple(
             each.build_pod_role(
@@ -123,7 +126,11 @@ class AppWrapperReader(GeneralReader):
             assumed = (
                 f"Its {place} is assumed to have {count_noun(sum(each.number for each in roles), 'Pod')}."
             )
-            facts = JobFacts(roles, unchecked=_clauses_in(entry.fields, place))
+            facts = JobFacts(
+                roles,
+                unchecked=_clauses_in(entry.fields, place),
+                unchecked_paths=unchecked_paths(entry.fields),
+            )
             return _Component(
                 facts if entry.text("kind") == "Pod" else facts._replace(assumed=(assumed,)), roles
             )

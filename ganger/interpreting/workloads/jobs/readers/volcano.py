@@ -1,12 +1,12 @@
 """Volcano's Job. Source: batch.volcano.sh/v1alpha1."""
 
 import re
-import shlex
 from collections.abc import Iterator, Mapping
 from itertools import pairwise
 from typing import Any, Final
 
 from ganger.domain.kube.kinds import Kind
+from ganger.interpreting.findings.commands import Command
 from ganger.interpreting.workloads.jobs.manifests import ManifestSection, name_spec_and_status
 from ganger.interpreting.workloads.jobs.reader import (
     CreationOrder,
@@ -88,7 +88,7 @@ class VolcanoJobReader(JobReader):
         )
         rule = "a task is created only when those that it depends on are ready"
         namespace = ManifestSection(manifest).at("metadata").text("namespace") or "default"
-        resume = shlex.join(("vcctl", "job", "resume", "-N", name, "-n", namespace))
+        resume = Command("vcctl", "job", ("resume", "-N", name), namespace)
         return JobFacts(
             roles,
             spec.number("minAvailable", 0) or minimum,
@@ -97,7 +97,7 @@ class VolcanoJobReader(JobReader):
             order=CreationOrder(rule, later, "without dependsOn") if later else None,
             minimum_at=("spec", "minAvailable"),
             other_gang="spec.minAvailable",
-            resume=resume if phase in _ABORTED else "",
+            resume=resume if phase in _ABORTED else None,
             adds_ports=any(each in spec.at("plugins").fields for each in _PLUGINS_WITH_PORTS),
             ending_policies=_ending_policies(spec, status),
             used_retries=_used_retries(spec, status),

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from ganger.domain.kube.phrase import Phrase, Ref
+from ganger.domain.kube.phrase import ForExisting, Phrase, Ref
 from ganger.domain.kube.readable_amounts import format_amount, round_up_to_quota_unit
 from ganger.domain.kube.resources import to_quantity
 from ganger.interpreting.findings.commands import kubectl_patch, kubectl_replace_fields, kubectl_set_field
@@ -168,7 +168,9 @@ def _relabel_job_remedy(
             kind=kind, phrase=phrase, edits=tuple(edits), subjects=(own.subject,), commands=commands
         )
     if queued.case.job.bound:  # Kueue's webhook refuses the label, and the Pods that run would have to move
-        return Remedy(kind=kind, phrase=(*phrase, ", after you delete it"), subjects=(top.ref.subject,))
+        return Remedy(
+            kind=kind, phrase=(*phrase, ForExisting(", after you delete it")), subjects=(top.ref.subject,)
+        )
     for label, value in labels.items():
         edits.append(
             ChangeObject(

@@ -11,7 +11,7 @@ from ganger.domain.kube.pod_affinity import NAME_LABEL
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import by_count, count_noun, first_few, plural
 from ganger.interpreting.findings.codes import Code
-from ganger.interpreting.findings.commands import kubectl
+from ganger.interpreting.findings.commands import kubectl_mark, kubectl_on_object
 from ganger.interpreting.findings.edits import ChangeObject, Manifest, PutObject
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.interpreting.quota.answers import QueueStop
@@ -202,7 +202,7 @@ def _unselected_namespace_finding(queued: QueuedWorkload) -> Finding:
     clauses = [(f"the selector requires {selector_text(unmet)}, and the Namespace has {has}",)]
     if any(each.key in labels for each in unmet):  # other queues and policies may select the present value
         phrase = f"change the namespaceSelector of ClusterQueue {queue.name} to include Namespace {namespace}"
-        edit = kubectl("edit", "clusterqueue", queue.name)
+        edit = kubectl_on_object("edit", Ref("ClusterQueue", "", queue.name))
         remedy = Remedy(kind=Fix.SELECT_NAMESPACE, phrase=(phrase,), commands=(edit,))
     else:
         remedy = _label_namespace_remedy(
@@ -222,7 +222,7 @@ def _label_namespace_remedy(namespace: str, labels: dict[str, str]) -> Remedy:
         kind=Fix.SELECT_NAMESPACE,
         phrase=(f"label Namespace {namespace} with {', '.join(words)}",),
         edits=(ChangeObject("Namespace", namespace, add_labels),),
-        commands=(kubectl("label", "namespace", namespace, *words),),
+        commands=(kubectl_mark("label", [Ref("Namespace", "", namespace)], *words),),
     )
 
 
