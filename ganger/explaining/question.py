@@ -29,6 +29,7 @@ from ganger.interpreting.describing.next_try import (
     describe_awaited_victims,
     describe_min_count_shortfall,
     describe_what_gate_awaits,
+    finished_members,
     next_try_us,
     queue_position,
     retry_event_types,
@@ -133,15 +134,14 @@ def _count_assumed_members(state: State, group: Group) -> int:
 
 
 def _has_ended_pods(state: State, group: Group) -> bool:
-    return group.kind == POD_GROUP and any(
-        pod.group == group.key and pod.terminal for pod in state.pods.values()
-    )
+    return group.kind == POD_GROUP and bool(finished_members(state, group))
 
 
 def _created_and_scheduled_counts(state: State, group: Group) -> tuple[int, int]:
     """Return how many members of `group` exist, and how many are on nodes or have started."""
     if group.kind == POD_GROUP:
-        return state.member_counts().created(group.key), state.member_counts().placed(group.key)
+        counts = state.member_counts()
+        return counts.created(group.key) + len(state.members_of(group.key).foreign), counts.placed(group.key)
     children = state.forest.tree(group).children
     return len(children), sum(state.has_minimum(child.group) for child in children)
 

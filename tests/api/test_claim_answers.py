@@ -99,5 +99,5 @@ def test_why_gives_a_cause_not_a_wait_for_a_preemption_without_victims(
     monkeypatch.setenv("GANGER_STORE", str(sqlite_store.engine.url.database))
     text = Ganger(capsys, monkeypatch)("why", "podgroup/crew", "--level", "2").out
     assert "PersistentVolumeClaim data is ReadWriteOncePod" in text.partition("Details")[0]
-    assert "until the preempted Pods" not in text
+    assert "until the Pods in its way" not in text
     assert "WaitingOnPreemption:" in api.client.get("/ui/namespaces/default/podgroups/crew").text

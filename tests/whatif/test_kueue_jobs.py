@@ -223,3 +223,25 @@ def test_evicted_job_gets_new_pods_although_its_old_pods_are_still_terminating(s
     assert [(each.reserved, each.fits) for each in record.applying(cluster_queue(4)).admissions] == [
         (True, True)
     ]
+
+
+@pytest.mark.parametrize("is_checked", [True, False])
+def test_the_line_on_quota_claims_no_more_than_the_headline(sqlite_store, is_checked):
+    made = OnePodJob("new").job(suspend=True)
+    if not is_checked:
+        made["spec"]["template"]["metadata"] = {"annotations": {"kueue.x-k8s.io/podset-group-name": "all"}}
+
+    text = " ".join(render_whatif(Record(sqlite_store, *kueue(8)).applying(made)).plain.split())
+
+    assert text.startswith("Cannot tell") is not is_checked
+    assert "it would get quota of any in ClusterQueue birch for 1 Pod" in text
+    assert ("for 1 Pod, as far as ganger could check" in text) is not is_checked
+
+
+def test_pods_without_requests_get_quota_of_no_flavor(sqlite_store):
+    made = OnePodJob("new").job(suspend=True)
+    del made["spec"]["template"]["spec"]["containers"][0]["resources"]
+
+    text = render_whatif(Record(sqlite_store, *kueue(8)).applying(made)).plain
+
+    assert "it would get quota in ClusterQueue birch for 1 Pod" in text

@@ -14,6 +14,7 @@ from ganger.cli.text.submitted_jobs import add_submitted_jobs, group_by_answer, 
 from ganger.cli.text.tables import add_table
 from ganger.cli.text.whatif_headline import (
     cause_of_stop,
+    caveat_for,
     describe_effects,
     effects_headline,
     is_mainly_shifted,
@@ -127,7 +128,8 @@ def _only_adds_starting_jobs(found: WhatIf) -> bool:
 def kueue_admission_lines(found: WhatIf, outcomes: Sequence[WorkloadOutcome]) -> list[str]:
     """Return lines on Kueue's predicted admission decision for each Workload."""
     jobs = {each.workload: each.job for each in found.admissions if each.job}
-    return [line for outcome in outcomes for line in _describe_admission(outcome, jobs)]
+    caveat = caveat_for(found.submitted)
+    return [line for outcome in outcomes for line in _describe_admission(outcome, jobs, caveat)]
 
 
 def warning_sentences(found: WhatIf, *, quoting: bool = True) -> list[str]:
@@ -233,9 +235,9 @@ def _simulated_outcome_rows(jobs: Sequence[SubmittedJob], result: WhatIf) -> Ite
     for job in jobs:
         admission = kueue_outcome_of(job, result)
         if admission is not None and admission.reserved:
-            yield "Kueue", f"it would get {_describe_reserved_quota(admission)}"
+            yield "Kueue", f"it would get {_describe_reserved_quota(admission)}{caveat_for([job])}"
         elif admission is not None and admission.reserved is False and not job.cause:
-            yield "Kueue", "it would wait for quota"
+            yield "Kueue", f"it would wait for quota{caveat_for([job])}"
     names = {name for job in jobs for name in job.names}
     entities = names.union(*(each.entities for each in result.jobs if each.job in names))
     # A Pod that has joined a group counts there.
@@ -261,26 +263,27 @@ def _describe_incomplete_placement(outcomes: Sequence[EntityOutcome]) -> str:
 def _describe_reserved_quota(outcome: WorkloadOutcome) -> str:
     pods = _count_with_noun(sum(outcome.counts.values()), "Pod")
     flavors = join_truncated(sorted({name for each in outcome.flavors.values() for name in each.values()}))
-    return f"quota of {flavors} in ClusterQueue {outcome.cluster_queue} for {pods}"
+    return f"quota{flavors and f' of {flavors}'} in ClusterQueue {outcome.cluster_queue} for {pods}"
 
 
-def _describe_admission(outcome: WorkloadOutcome, jobs: Mapping[str, str]) -> Iterator[str]:
+def _describe_admission(outcome: WorkloadOutcome, jobs: Mapping[str, str], caveat: str) -> Iterator[str]:
     def workload_title(key: str) -> str:
         return format_subject(jobs.get(key, f"Workload/{key}"))
 
     title = workload_title(outcome.workload)
     if outcome.preempted_by:
-        yield f"{title} would be preempted by {workload_title(outcome.preempted_by)} ({outcome.evicted})"
+        preemptor = workload_title(outcome.preempted_by)
+        yield f"{title} would be preempted by {preemptor} ({outcome.evicted}){caveat}"
     elif outcome.evicted:
         yield f"{title} would be evicted ({outcome.evicted})"
     if outcome.reserved is None:
         yield f"Cannot tell whether Kueue would admit {title}: {outcome.because}"
     elif outcome.reserved:
-        yield f"{title} would get {_describe_reserved_quota(outcome)}"
+        yield f"{title} would get {_describe_reserved_quota(outcome)}{caveat}"
         fits = {True: "It would start", False: "It would not start", None: "Cannot tell whether it starts"}
         yield "  " + ": ".join(filter(None, (fits[outcome.fits], outcome.because)))
     elif not outcome.evicted:
-        yield f"{title} would wait for quota"
+        yield f"{title} would wait for quota{caveat}"
 
 
 def _unknown_outcome_notes(result: WhatIf, *, quoting: bool) -> Iterator[str]:

@@ -14,9 +14,12 @@ from ganger.whatif.answer import WhatIf
 from ganger.whatif.gated_gangs import HeldOutcome
 from ganger.whatif.kueue_admissions import WorkloadOutcome
 from ganger.whatif.overall_result import effects_on_other_jobs
+from ganger.whatif.submitted_jobs import SubmittedJob
 
 _MOST_NAMED: Final = 2
 """More jobs or objects than this are counted instead of named."""
+
+_UNLESS_DOUBTS: Final = ", as far as ganger could check"
 
 _DELETING: Final = "Deleting"
 _ACTIONS: Final = {
@@ -64,7 +67,7 @@ def effects_headline(result: WhatIf) -> str:
         return f"Cannot tell which jobs would be affected: {result.cannot_tell}"
     sentences = []
     if effects := describe_effects(result):
-        sentences.append(f"{_describe_change(result.changes)} would {effects}")
+        sentences.append(f"{_describe_change(result.changes)} would {effects}{caveat_for(result.submitted)}")
         if not result.complete:
             sentences.append(
                 f"The {cause_of_stop(result)} stopped the simulation, so more jobs may be affected"
@@ -73,6 +76,11 @@ def effects_headline(result: WhatIf) -> str:
         sentences.append(
             f"No affected job was found before the {cause_of_stop(result)} stopped the simulation"
         )
+    elif waiting := [_name_of(job) for job in result.jobs if _waits_either_way(job, result)]:
+        noun = "other job" if result.submitted else "job"
+        jobs = _titles(waiting) if len(waiting) <= _MOST_NAMED else count_noun(len(waiting), "job")
+        sentences.append(f"{_describe_change(result.changes)} would not start or stop any {noun}")
+        sentences.append(f"{jobs} would wait either way")
     elif all(job.starts for job in result.submitted):
         now = " now" if result.untested_next_runs else ""
         sentences.append(
@@ -83,6 +91,11 @@ def effects_headline(result: WhatIf) -> str:
     if result.drain and result.drain.unfinished:
         sentences.append("The drain would not finish in the simulated time")
     return ". ".join(sentences)
+
+
+def caveat_for(jobs: Iterable[SubmittedJob]) -> str:
+    """Return the words that end a simulated result, if ganger cannot tell whether one of `jobs` starts."""
+    return _UNLESS_DOUBTS if any(job.starts is None for job in jobs) else ""
 
 
 def describe_effects(result: WhatIf) -> str:
@@ -166,6 +179,7 @@ def _effects_on_current_jobs(result: WhatIf) -> Iterator[_Effect]:
         if all(job in others for job in own):
             others = [job for job in others if job not in own]
             yield _Effect(_admission_phrase(admission), admission.job or f"Workload/{admission.workload}")
+    others = [job for job in others if not _waits_either_way(job, result)]
     yield from (_Effect(_job_phrase(job, result), _name_of(job)) for job in others)
     yield from (_Effect(_gated_gang_phrase(gang), gang.group) for gang in result.held if gang.affected)
 
@@ -189,7 +203,20 @@ def _job_phrase(job: JobDifference, result: WhatIf) -> str:
         return "preempt {}" if _is_pod(job.job) else "preempt Pods of {}"
     if job.effect == "stops" and _is_pod(job.job):
         return "stop {}"
+    if job.effect == "waits" and _waits_without_change(job, result):
+        return "make more Pods of {} wait"
     return _PHRASES.get(job.effect, "leave {} waiting" if job.waiting else "affect {}")
+
+
+def _waits_either_way(job: JobDifference, result: WhatIf) -> bool:
+    """Return True if the change gives a waiting job no node and takes none, though its verdict may differ."""
+    is_unmoved = job.effect == "differs" and not (job.evicted or notable_shift_us(job))
+    return is_unmoved and job.waiting > 0 and _waits_without_change(job, result)
+
+
+def _waits_without_change(job: JobDifference, result: WhatIf) -> bool:
+    outcomes = (each.without for each in result.differences if job.includes(each))
+    return any(each.pods > each.bound for each in outcomes if each)
 
 
 def _admission_phrase(outcome: WorkloadOutcome) -> str:

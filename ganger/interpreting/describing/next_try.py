@@ -163,7 +163,8 @@ def describe_awaited_victims(state: State, victims: Iterable[str]) -> Phrase:
     if not since:
         return ()
     more = f" and {len(ending) - 1} more" if len(ending) > 1 else ""
-    evicted = f"{more} to end, evicted at {rfc3339(min(since))}"
+    how = "evicted at" if all(pod.disruption for pod in ending if pod.deletion) else "terminating since"
+    evicted = f"{more} to end, {how} {rfc3339(min(since))}"
     return (
         "it is waiting for ",
         RefList.of(ending[0].subject),
@@ -222,7 +223,9 @@ def describe_tasks_below_minimum(state: State, root: Group) -> list[str]:
 
 def _describe_unmet_quorum(state: State, root: Group) -> str:
     if root.kind == POD_GROUP:
-        exist = f"{state.members_of(root.key).created_count} of {root.min_count} members exist"
+        members = state.members_of(root.key)
+        verb = "count" if members.foreign or finished_members(state, root) else "exist"
+        exist = f"{members.created_count} of {root.min_count} members {verb}"
         return "; ".join((exist, *describe_uncounted_pods(state, root)))
     ready, groups = state.forest.count_ready_children(root.key), len(state.forest.children(root.key))
     verb = by_count(ready, "has", "have")
@@ -269,9 +272,18 @@ def describe_minimum_and_count(state: State, group: Group) -> str:
         return f"needs {count_noun(group.min_count, 'group')} with enough members, and {has} enough"
     members = state.members_of(group.key)
     count = members.created_count
-    verbs = ("counts", "count") if members.foreign else ("exists", "exist")
+    ended = len(finished_members(state, group))
+    verbs = (
+        ("counts", "count") if members.foreign else ("remains", "remain") if ended else ("exists", "exist")
+    )
     exist = f"only {count} {by_count(count, *verbs)}" if count else f"none {verbs[0]}"
-    return f"needs {count_noun(group.min_count, 'Pod')}, and {exist}"
+    finished = f" after {ended} {by_count(ended, 'has', 'have')} finished" if ended else ""
+    return f"needs {count_noun(group.min_count, 'Pod')}, and {exist}{finished}"
+
+
+def finished_members(state: State, group: Group) -> list[Pod]:
+    """Return the Pods of a PodGroup that have succeeded or failed."""
+    return [pod for pod in state.pods.values() if pod.group == group.key and pod.terminal]
 
 
 def describe_missing_pods(min_count: int, members: Members) -> tuple[str, ...]:
@@ -298,8 +310,7 @@ def describe_uncounted_pods(state: State, group: Group) -> Iterator[str]:
         verbs = by_count(len(foreign), "uses", "use"), by_count(len(foreign), "does", "do")
         scheduler = f"the scheduler {schedulers[0]}" if len(schedulers) == 1 else "other schedulers"
         yield f"{format_pod_names(foreign)} {verbs[0]} {scheduler} and {verbs[1]} not count"
-    ended = [pod for pod in state.pods.values() if pod.group == group.key and pod.terminal]
-    if ended:
+    if ended := finished_members(state, group):
         verbs = by_count(len(ended), "has", "have"), by_count(len(ended), "does", "do")
         yield f"{format_pod_names(ended)} {verbs[0]} finished and {verbs[1]} not count"
     leaving = [pod for key in members.pending if (pod := state.pods[key]).deletion is not None]

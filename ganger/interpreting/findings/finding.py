@@ -286,6 +286,8 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     is_unmodelled: bool = False
     never: bool = False
     may_fit: bool = False
+    misses_placement: bool = False
+    """Whether a search has found a placement that the scheduler does not find."""
     refusal: Refusal | None = None
     topic: Topic | None = None
     shortage: NodeShortage | QuotaShortage | None = None

@@ -92,6 +92,8 @@ class ShortageRow(msgspec.Struct, frozen=True, kw_only=True):
     """Whether Pods of other shapes must start together with these."""
     requests: dict[str, int]
     """What one Pod requests of the resources that limit the room, the scarcest first."""
+    further_requests: dict[str, int] = {}
+    """What it also requests, and nodes lack that would have room by `requests` alone."""
     unit: Unit
     needed: int
     placed: int

@@ -175,7 +175,8 @@ def _need_text(row: ShortageRow, horizon: Horizon) -> str:
     selector = f" ({row.selector})" if row.selector else ""
     if row.unit is Unit.AMOUNT:
         needed, _ = format_amount_pair(row.resource, row.needed, row.room[horizon])
-        return f"{needed} {row.resource} in total{selector}"
+        nodes = f" on nodes with {_amounts_text(row.further_requests)}" if row.further_requests else ""
+        return f"{needed} {row.resource} in total{nodes}{selector}"
     requests = _requests_text(row)
     if horizon is Horizon.IF_EMPTY:
         total = row.needed + row.placed
@@ -247,7 +248,7 @@ def _free_nodes_text(row: ShortageRow, horizon: Horizon) -> str:
 
 def _names_most_free(row: ShortageRow, horizon: Horizon) -> bool:
     """Return True if `nearest_free` alone explains the row. It leaves out nodes that lack other GPUs."""
-    has_one_need = len(row.requests) == 1 and set(row.gpus) <= {row.resource}
+    has_one_need = len(row.requests | row.further_requests) == 1 and set(row.gpus) <= {row.resource}
     is_only_obstacle = has_one_need and not (row.room[horizon] or row.reserved)
     return is_only_obstacle and bool(row.nearest) and _counts_free_nodes(row, horizon)
 
@@ -408,11 +409,8 @@ def _topology_details(shortage: NodeShortage, topology: Topology) -> Iterator[Ph
             room = "more free capacity, but would be too small even with nothing else running"
         yield (f"{first_few(topology.passed_over)} {has} {room}",)
     if topology.unlabelled:
-        yield (
-            describe_nodes(
-                NodesWithTrait(topology.unlabelled, "has", f"no value for the label {topology.key}")
-            ),
-        )
+        trait = f"no value for the label {topology.key}"
+        yield (describe_nodes(NodesWithTrait(topology.unlabelled, "has", trait)),)
 
 
 def _replica_details(shortage: NodeShortage, topology: Topology, replicas: Replicas) -> Iterator[Phrase]:
@@ -461,10 +459,8 @@ def _node_details(shortage: NodeShortage, row: ShortageRow) -> Iterator[Phrase]:
         return
     total = len(row.usable) + row.unusable_count
     if shortage.horizon is Horizon.IF_EMPTY:
-        if row.usable and row.unit is not Unit.NODES:
-            usable = by_count(
-                len(row.usable), "only eligible node is", f"{len(row.usable)} eligible nodes are"
-            )
+        if (count := len(row.usable)) and row.unit is not Unit.NODES:
+            usable = by_count(count, "only eligible node is", f"{count} eligible nodes are")
             yield (f"the {usable} {first_few(compress_names(row.usable))}",)
     elif total > 1 and row.in_use:
         verbs = ("is", "are") if shortage.horizon is Horizon.NOW else ("stays", "stay")
@@ -542,7 +538,11 @@ def _with_gpus(row: ShortageRow) -> str:
 
 
 def _requests_text(row: ShortageRow) -> str:
-    return _join_names([_amount_text(*request) for request in row.requests.items()])
+    return _amounts_text(row.requests | row.further_requests)
+
+
+def _amounts_text(amounts: Mapping[str, int]) -> str:
+    return _join_names([_amount_text(*each) for each in amounts.items()])
 
 
 def _amount_text(resource: str, amount: int) -> str:

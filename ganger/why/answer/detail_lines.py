@@ -28,7 +28,7 @@ HIDDEN_JOB: Final = "a job in another namespace"
 
 def describe_infeasibility(answer: Explanation) -> str:
     """Return the sentence on why no placement exists; empty without a proof."""
-    until = " until the preempted Pods are gone" if answer.waits_for_victims else ""
+    until = " until the Pods in its way are gone" if answer.waits_for_victims else ""
     return f"no placement exists{until}: {answer.proof_by}" if answer.proof_by else ""
 
 

@@ -31,7 +31,7 @@ _AWAIT_RESERVATION: Final = (
 )
 _READ_LOG: Final = ""
 """The step is to read the log of the program that acts next."""
-_VICTIMS: Final = "if the preempted Pods do not terminate, check their nodes and their finalizers"
+_VICTIMS: Final = "if the Pods in its way do not terminate, check their nodes and their finalizers"
 
 STEPS: Final[Mapping[str, str]] = {
     Code.CONTROLLER_DELETED: "submit the job again, if it is still needed",

@@ -273,9 +273,18 @@ def _prospect_of_cause_on(later: Case, left: Sequence[Finding], cause: Finding) 
     codes = frozenset(each.code for each in left if each.needs_change)
     found = _prospect_of_lasting_cause(cause, left)._replace(is_tested=True, lasting_codes=codes)
     needs_proof = found.outlook is Outlook.STUCK and _may_depend_on_order(cause)
+    if cause.misses_placement and _repeats_last_attempt(later):
+        return found
     if cause.code == Code.SCHEDULING_NO_SCALE_UP and _gang_exceeds_empty_nodes(later):
         return found
     return found._replace(outlook=Outlook.UNKNOWN) if needs_proof and not _has_no_placement(later) else found
+
+
+def _repeats_last_attempt(later: Case) -> bool:
+    """Whether ganger schedules, and no Pod has ended on the copy. Each further attempt then fails alike."""
+    today = (later.original or later).state
+    before, after = ({pod.key for pod in state.bound_pods()} for state in (today, later.state))
+    return not today.is_observe_only and before == after
 
 
 def _may_depend_on_order(cause: Finding) -> bool:

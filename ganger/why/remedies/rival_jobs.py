@@ -70,7 +70,7 @@ def check_against_rivals(case: Case, cause: Finding, remedy: Remedy) -> Remedy:
     queue = competing_jobs_for(case, cause) or CompetingJobs()
     if takers := _rivals_taking_quota(case, after, cause, remedy, queue):
         ahead = [each for each in queue.ahead if each in takers]
-        return _with_rival_caveat(remedy, ahead, takers, "quota")
+        return _with_rival_caveat(case, remedy, ahead, takers, "quota")
     if (plan := plan_job_with_all_pods(after)).entity is None or plan.entity.gate is not None:
         return remedy
     rivals = [
@@ -82,7 +82,7 @@ def check_against_rivals(case: Case, cause: Finding, remedy: Remedy) -> Remedy:
     if taking := _rivals_taking_nodes(plan, rivalry, ahead_rivals):
         remedy = _with_nodes_for_jobs_ahead(case, plan, rivalry, remedy, ahead_rivals)
         return _with_rival_caveat(
-            remedy, [each for each in taking if each in queue.ahead], taking, "free capacity"
+            case, remedy, [each for each in taking if each in queue.ahead], taking, "free capacity"
         )
     goes_first = is_in_return_window(case.state.gpu.jobs.get(plan.entity.name), case.now)
     if remedy.kind == Fix.WAIT_FOR_JOBS and len(plan.pods) == 1:  # only a smaller Pod can pass a single Pod
@@ -92,7 +92,9 @@ def check_against_rivals(case: Case, cause: Finding, remedy: Remedy) -> Remedy:
         and len(rivals) > len(ahead_rivals)
         and (taking := _rivals_taking_nodes(plan, rivalry, rivals))
     ):
-        remedy = _with_rival_caveat(remedy, [], sorted(taking, key=queue.ahead.__contains__), "free capacity")
+        remedy = _with_rival_caveat(
+            case, remedy, [], sorted(taking, key=queue.ahead.__contains__), "free capacity"
+        )
         if all(each.demand.priority < plan.entity.priority for each in rivals if each.job in taking):
             return replace(remedy, caveat=(*remedy.caveat, ", while this one is in backoff"))
         return remedy
@@ -102,7 +104,7 @@ def check_against_rivals(case: Case, cause: Finding, remedy: Remedy) -> Remedy:
         and queued.ahead
     ):
         # Their Pods are not known, so no count can tell.
-        return _with_rival_caveat(remedy, queued.ahead, (), "free capacity")
+        return _with_rival_caveat(case, remedy, queued.ahead, (), "free capacity")
     return (
         remedy
         if remedy.kind == Fix.WAIT_FOR_JOBS
@@ -118,11 +120,16 @@ def _asks_no_less(demand: MinimumDemand, pod: Pod) -> bool:
     )
 
 
-def _with_rival_caveat(remedy: Remedy, ahead: Sequence[Ref], takers: Sequence[Ref], what: str) -> Remedy:
-    caveat: Phrase = (f"another job can take the {what} first, such as ", *takers[:1])
-    if ahead:
-        verb = by_count(len(ahead), "is", "are")
-        caveat = (*join_first_few((job,) for job in ahead), f" {verb} ahead, and can take the {what} first")
+def _with_rival_caveat(
+    case: Case, remedy: Remedy, ahead: Sequence[Ref], takers: Sequence[Ref], what: str
+) -> Remedy:
+    own = job_of_queried_object(case)
+    caveat: Phrase = (f"other Pods of the same job can take the {what} first",)
+    if jobs := [job for job in ahead if job != own]:
+        verb = by_count(len(jobs), "is", "are")
+        caveat = (*join_first_few((job,) for job in jobs), f" {verb} ahead, and can take the {what} first")
+    elif jobs := [job for job in takers if job != own]:
+        caveat = (f"another job can take the {what} first, such as ", jobs[0])
     return replace(
         remedy, rivals=tuple(job.subject for job in dict.fromkeys((*ahead, *takers))), caveat=caveat
     )

@@ -75,4 +75,4 @@ def test_preemptor_page_shows_no_placement_exists_until_victims_end(api: Api) ->
     events = [each["event"] for each in api.get("/ganger/v1/namespaces/default/pods/urgent/history")["items"]]
     preempting = next(each["position"] for each in events if each["type"] == "PodNominated")
     page = Page(api.client.get(f"/ui/namespaces/default/pods/urgent?level=2&at={preempting}").text).text
-    assert "no placement exists until the preempted Pods are gone: it requests 8" in page
+    assert "no placement exists until the Pods in its way are gone: it requests 8" in page

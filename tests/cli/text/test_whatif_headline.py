@@ -1,11 +1,13 @@
 """The first line of `whatif` names the change, and names or counts the jobs that it affects."""
 
 import pytest
+from msgspec.structs import replace
 
 from ganger.cli.text.whatif_headline import effects_headline
 from ganger.interpreting.describing.figures import LogMoment
-from ganger.whatif.affected_jobs import JobDifference
+from ganger.whatif.affected_jobs import JobDifference, OutcomeDifference
 from ganger.whatif.answer import WhatIf
+from ganger.whatif.forking.outcomes import EntityOutcome
 
 NOW = "2027-01-01T00:00:00.000000Z"
 
@@ -16,10 +18,10 @@ def affected(name, effect, evicted=0):
     return JobDifference(job=subject, effect=effect, entities=(subject,), nodes=(), **counts)
 
 
-def headline(changes, *jobs, complete=True):
+def headline(changes, *jobs, complete=True, differences=()):
     simulated = {"fork": LogMoment(position=1, time=NOW), "until": NOW, "recorded": None, "compared": 9}
     return effects_headline(
-        WhatIf(changes=changes, complete=complete, differences=(), jobs=jobs, **simulated)
+        WhatIf(changes=changes, complete=complete, differences=differences, jobs=jobs, **simulated)
     )
 
 
@@ -44,3 +46,25 @@ def test_a_deleted_job_is_not_an_effect_of_its_deletion():
 @pytest.mark.parametrize("jobs", [(), (affected("a", "starts"),)])
 def test_an_incomplete_simulation_names_the_deadline(jobs):
     assert "deadline" in headline(("Node/n1 created",), *jobs, complete=False)
+
+
+def outcome(verdict, bound):
+    nodes = {f"ml/a-{number}": "n1" for number in range(bound)}
+    return EntityOutcome(
+        verdict=verdict, pods=2, bound=bound, started=None, waited_us=None, nodes=nodes, evicted=()
+    )
+
+
+@pytest.mark.parametrize(
+    ("effect", "without", "said"),
+    [
+        ("differs", outcome("Gated", 0), "would not start or stop any job. Job ml/a would wait either way"),
+        ("waits", outcome("PartlyScheduled", 1), "would make more Pods of Job ml/a wait"),
+        ("waits", outcome("Scheduled", 2), "would make Job ml/a wait"),
+    ],
+)
+def test_a_change_is_blamed_only_for_the_wait_that_it_causes(effect, without, said):
+    job = replace(affected("a", effect), waiting=2)
+    difference = OutcomeDifference(entity=job.job, without=without, changed=outcome("Unschedulable", 0))
+
+    assert headline(("Node/n1 cordoned",), job, differences=(difference,)) == f"Cordoning node n1 {said}"

@@ -104,9 +104,9 @@ def _gated_by_queue_finding(case: Case, unit: SchedulingUnit, system: GangSystem
     elif not _last_refusal_message(unit):
         why += ", and has not said why"
     if (quorum := unit.logged_analysis.quorum) is not None and 0 < quorum.created < quorum.min_count:
-        exist = (
-            f"{quorum.created} of its {quorum.min_count} Pods {by_count(quorum.created, 'exists', 'exist')}"
-        )
+        has_finished = any(pod.terminal for pod in case.job.pods)
+        verbs = ("has not finished", "have not finished") if has_finished else ("exists", "exist")
+        exist = f"{quorum.created} of its {quorum.min_count} Pods {by_count(quorum.created, *verbs)}"
         return _waits_in_queue_finding(
             unit, Code.QUEUE_NOT_ADMITTED, f"only {exist}, and {name} waits for all of them"
         )

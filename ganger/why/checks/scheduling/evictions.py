@@ -2,12 +2,17 @@
 
 from collections.abc import Iterator, Sequence
 
+from ganger.domain.events import PodEvicted
+from ganger.domain.kube.messages import PREEMPTED
+from ganger.domain.objects import Pod
+from ganger.history.history import newest_event_of
 from ganger.interpreting.describing.setbacks import parse_binding_refusal, parse_preemption_pause_end
 from ganger.interpreting.describing.stop_words import describe_kai_action, describe_kai_eviction
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.interpreting.findings.stops import StopCause
 from ganger.interpreting.workloads.reporters.kai import EVICT
+from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
 from ganger.why.checks.binding.kai_binder import kai_last_start_time, kai_pod_groups
@@ -54,6 +59,22 @@ class PausedOrFutilePreemptionCheck(Check):
 
 def is_preemption_paused(case: Case) -> bool:
     return _preemption_pause_end(case) is not None
+
+
+def was_evicted_for_job(case: Case, unit: SchedulingUnit, victim: Pod) -> bool:
+    """Whether `victim` ends because of this job. Of another scheduler, only its nominations tell that."""
+    if victim.disruption is None or victim.disruption.reason != PREEMPTED:
+        return False
+    if not unit.is_scheduled_by_ganger:
+        return any(pod.nominated == victim.node for pod in case.job.pending)
+    own = {unit.state.entity_name(pod) for pod in (*unit.pods, *case.job.pending)}
+    with left_out_if_unreadable():
+        stored = newest_event_of(
+            case.cluster.log, PodEvicted.__name__, victim.subject, until=unit.state.position
+        )
+        evicted = None if stored is None else case.cluster.event(stored.position).payload
+        return isinstance(evicted, PodEvicted) and evicted.preemptor in own
+    return False
 
 
 def is_preemption_withheld(case: Case) -> bool:

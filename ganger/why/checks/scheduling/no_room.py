@@ -21,7 +21,11 @@ from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
 from ganger.why.checks.check import Check
-from ganger.why.checks.scheduling.evictions import is_preemption_overdue, is_preemption_withheld
+from ganger.why.checks.scheduling.evictions import (
+    is_preemption_overdue,
+    is_preemption_withheld,
+    was_evicted_for_job,
+)
 from ganger.why.checks.scheduling.faulty_nodes import is_blocked_by_avoided_nodes
 from ganger.why.checks.scheduling.reserved_for_others import (
     idle_nominations_in_the_way,
@@ -108,7 +112,7 @@ class PodsDoNotFitCheck(Check):
             clauses = ((f"{unit.scheduler} has not preempted, {although}",),)
         elif _would_preempt(unit):
             code, status, members = Code.SCHEDULING_PREEMPTION, Effect.WAITS, ()
-            summary = _describe_awaited_preemption(unit, victims)
+            summary = _describe_awaited_preemption(case, unit, victims)
             if victims and not analysis.awaited and may_have_other_victims(case.state, case.job):
                 clauses = (*clauses, (ASSUMED_VICTIMS,))
         if (
@@ -153,12 +157,14 @@ def _with_code_of_obstacle(finding: Finding) -> Finding:
     return finding
 
 
-def _describe_awaited_preemption(unit: SchedulingUnit, victims: Collection[str]) -> Phrase:
+def _describe_awaited_preemption(case: Case, unit: SchedulingUnit, victims: Collection[str]) -> Phrase:
     pods = count_noun(len(victims), "Pod")
     if not victims:
         return ("it needs a preemption to free capacity",)
     if unit.analysis.awaited:
-        return ("the Pods that it preempted are still terminating",)
+        ending = (unit.state.pods[key] for key in victims if key in unit.state.pods)
+        is_own = any(was_evicted_for_job(case, unit, pod) for pod in ending)
+        return (f"the Pods {'that it preempted' if is_own else 'in its way'} are still terminating",)
     which = " of lower priority" if _victims_have_lower_priority(unit, victims) else ""
     return (f"it fits only after preempting {pods}{which}",)
 

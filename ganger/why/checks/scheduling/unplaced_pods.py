@@ -22,6 +22,7 @@ from ganger.interpreting.workloads.jobs.reader import role_index
 from ganger.why.case.case import Case
 from ganger.why.case.group_names import subgroup_name, third_party_group_ref
 from ganger.why.case.job_edits import template_edits
+from ganger.why.checks.scheduling.written_settings import describe_origins_of_needs
 from ganger.why.checks.shortage.record import find_shortage
 
 _COUNTED_CAUSES: Final = frozenset(
@@ -37,6 +38,7 @@ _COUNTED_CAUSES: Final = frozenset(
     )
 )
 
+_MISSED: Final = "its Pods fit, but the scheduler misses the placement because it places them one by one"
 _SEARCH_STOPPED: Final = "it may fit in another way, but the search for one reached its limit"
 
 
@@ -176,9 +178,14 @@ def with_cause_of_refusal(case: Case, finding: Finding, analysis: Analysis) -> F
         )
         if is_countable or repeats_disk:
             clauses = cause.remarks
+    elif analysis.missed and finding.needs_change:
+        spots = first_few([f"{spot.pod} on {spot.node}" for spot in analysis.missed])
+        finding = replace(finding, summary=(_MISSED,), misses_placement=True)
+        clauses = ((f"they would fit with {spots}",),)
     elif cause is not None and (finding.needs_change or _preempts_nothing(analysis)):
         finding, clauses = replace(finding, summary=_summary_of_refusal(case, cause)), cause.details
-    finding = replace(finding, clauses=(*clauses, *finding.clauses), refusal=refusal)
+    origins = describe_origins_of_needs(case, analysis, shortage)
+    finding = replace(finding, clauses=(*clauses, *origins, *finding.clauses), refusal=refusal)
     if cause is not None:
         lacks_room = shortage is not None or cause.kind is CauseKind.RESOURCES
         finding = replace(

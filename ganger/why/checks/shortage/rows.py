@@ -59,6 +59,7 @@ class RowMaker:
             parts=self._count_pods_by_part(int(placed.sum())),
             is_whole_job=is_whole_job,
             requests={name: self._requests[name] for name in resources},
+            further_requests=dict(self._further_requests(resources)),
             unit=self._unit(placed),
             needed=need.number,
             placed=int(placed.sum()),
@@ -156,6 +157,21 @@ class RowMaker:
             if room_by(other for other in limiting if other != name) == room:
                 limiting.remove(name)
         return limiting
+
+    def _further_requests(self, limiting: Sequence[str]) -> Iterator[tuple[str, int]]:
+        """Yield the requests for which nodes are too small that have room by the `limiting` resources."""
+        if self._need.only:
+            return
+        left = np.zeros_like(self._usable)
+        left[self._nodes] = self._access.selected[self._nodes]
+        left &= ~self._closed if self._horizon is Horizon.IF_EMPTY else self._access.allowed
+        for name in limiting:
+            left &= self._capacity.free(name, self._horizon) >= self._requests[name]
+        for name, amount in self._requests.items():
+            is_too_small = left & (self._capacity.after_daemons(name) < amount)
+            left &= ~is_too_small
+            if is_too_small.any() and name not in limiting:
+                yield name, amount
 
     def _lacks_pod_slots(self) -> bool:
         if self._need.summed or self._need.only:
