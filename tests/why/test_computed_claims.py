@@ -64,8 +64,10 @@ def test_only_its_own_evictions_count_as_its_preemption(policy, ended_by):
         cluster.delete("pod", "default/old", grace=30)
     if ended_by == "rival":
         cluster.submit(job("rival", 8, priorityClassName="middle"))
+    cluster.apply(job("urgent", 4, 2, **HIGH))
+    cluster.decide()
 
-    summary = cluster.submit(job("urgent", 4, 2, **HIGH)).why("podgroup/urgent").findings[0].summary
+    summary = cluster.why("podgroup/urgent").findings[0].summary
 
     assert "still terminating" in summary
     assert ("it preempted" in summary) is (ended_by == "urgent")

@@ -26,6 +26,7 @@ def test_why_calls_gang_infeasible_only_if_brute_force_finds_no_placement(sqlite
             assert (told.proof != "infeasible") is fits_two_nodes(sizes), sizes
             if fits_two_nodes(sizes):
                 missed += 1
-                assert told.outlook != "stuck"
+                assert "the scheduler misses the placement" in told.headline
+                assert told.outlook == "stuck"
                 assert told.missed
     assert missed

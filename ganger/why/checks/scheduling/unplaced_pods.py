@@ -38,7 +38,7 @@ _COUNTED_CAUSES: Final = frozenset(
     )
 )
 
-_MISSED: Final = "its Pods fit, but the scheduler misses the placement because it places them one by one"
+_MISSED: Final = "it would fit, but the scheduler misses the placement because it places Pods one by one"
 _SEARCH_STOPPED: Final = "it may fit in another way, but the search for one reached its limit"
 
 
@@ -181,7 +181,7 @@ def with_cause_of_refusal(case: Case, finding: Finding, analysis: Analysis) -> F
     elif analysis.missed and finding.needs_change:
         spots = first_few([f"{spot.pod} on {spot.node}" for spot in analysis.missed])
         finding = replace(finding, summary=(_MISSED,), misses_placement=True)
-        clauses = ((f"they would fit with {spots}",),)
+        clauses = ((f"one placement is {spots}",),)
     elif cause is not None and (finding.needs_change or _preempts_nothing(analysis)):
         finding, clauses = replace(finding, summary=_summary_of_refusal(case, cause)), cause.details
     origins = describe_origins_of_needs(case, analysis, shortage)
