@@ -43,6 +43,7 @@ from ganger.domain.errors import Forbidden, GangerError
 from ganger.domain.kube.kinds import NAMESPACE, PERSISTENT_VOLUME, VOLUME_ATTACHMENT
 from ganger.domain.kube.phrase import QUEUE_KINDS, always_visible
 from ganger.domain.kube.wording import HIDDEN
+from ganger.history.lookup.find import without_namesake_hints
 from ganger.report.rows import JobRow
 from ganger.store.chain import StoredEvent
 
@@ -81,7 +82,8 @@ class TenantFilter:
             await self._app(scope, receive, send)
             return
         answer = scope[_ANSWER] = _RedactingResponse(scope, receive, send)
-        await self._app(scope, answer.receive, answer.send)
+        with without_namesake_hints():
+            await self._app(scope, answer.receive, answer.send)
         await answer.send_buffered_body()
 
 

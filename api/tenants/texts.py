@@ -49,7 +49,6 @@ _CUT = re.compile(r"[.-]* \.\.\.$")  # the end of a long Event, which can be in 
 _UID = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _BEFORE_ANY_UID: Final = "Preempted by "  # in a simulated cluster, a manifest can give any text as its uid
 
-_NAMESAKES = re.compile(r"; found in namespaces? [^;]*")
 _ONE = re.compile(rf"\b({_KIND}|{_KIND_IN_TEXT})[ /]{re.escape(HIDDEN_KEY)}")
 _SEVERAL = re.compile(rf"\bPods {re.escape(HIDDEN_KEY)}(?:, {re.escape(HIDDEN_KEY)})*")
 
@@ -104,9 +103,7 @@ class TextRedactor:
 
     def _redact_free_text(self, text: str) -> str:
         text = _SERVICE_ACCOUNT.sub(self._redact_service_account, text)
-        text = _KEY_IN_TEXT.sub(
-            self._redact_namespaced_name, _PATH.sub(self._redact_path, _NAMESAKES.sub("", text))
-        )
+        text = _KEY_IN_TEXT.sub(self._redact_namespaced_name, _PATH.sub(self._redact_path, text))
         text = WORD.sub(self._redact_word, text)
         return humanize_hidden_names(text) if HIDDEN in text else text
 

@@ -1,6 +1,8 @@
 """Finds an object by its kind and name, also in another namespace, and lists what a name can mean."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from contextvars import ContextVar
 from typing import Final, NamedTuple
 
 from ganger.domain.errors import NotFound
@@ -23,6 +25,8 @@ from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import visible_record_of, visible_records_of
 
 MAX_CANDIDATES: Final = 10
+
+_READER_SEES_ALL_NAMESPACES: Final = ContextVar("sees_all_namespaces", default=True)
 
 
 class FoundObject(NamedTuple):
@@ -85,10 +89,9 @@ def namespaces_with_name(state: State, kind: Kind, name: str) -> list[str]:
 def not_found_with_hint(state: State, kind: Kind, key: str) -> NotFound:
     """Build a NotFound error that lists the namespaces in which an object of that name does exist."""
     name = key.rpartition("/")[2]
-    elsewhere = namespaces_with_name(state, kind, name)
-    error = not_found_error(kind, name)
-    hint = f"; {found_in_namespaces_text(elsewhere)}" if elsewhere else ""
-    return NotFound(f"{error}{hint}", name=name, group=kind.group, kind=kind.plural)
+    hints = namesake_hints(namespaces_with_name(state, kind, name))
+    text = "; ".join([not_found_error(kind, name).message, *hints])
+    return NotFound(text, name=name, group=kind.group, kind=kind.plural)
 
 
 def with_date_of_cut(log: EventLog, error: NotFound) -> NotFound:
@@ -98,6 +101,23 @@ def with_date_of_cut(log: EventLog, error: NotFound) -> NotFound:
         return error
     text = f"{error}; the log was cut at {rfc3339(cut.at)}, and omits the objects that were deleted earlier"
     return NotFound(text, name=error.name, group=error.group, kind=error.kind)
+
+
+@contextmanager
+def without_namesake_hints() -> Iterator[None]:
+    """Answer a reader who does not see all namespaces. No filter could tell their names from other words."""
+    token = _READER_SEES_ALL_NAMESPACES.set(False)
+    try:
+        yield
+    finally:
+        _READER_SEES_ALL_NAMESPACES.reset(token)
+
+
+def namesake_hints(namespaces: Sequence[str]) -> list[str]:
+    """Return the hint that these namespaces have the name, if there are some and the reader may know it."""
+    if not namespaces or not _READER_SEES_ALL_NAMESPACES.get():
+        return []
+    return [found_in_namespaces_text(namespaces)]
 
 
 def found_in_namespaces_text(namespaces: Sequence[str]) -> str:

@@ -8,12 +8,7 @@ from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, Kind, 
 from ganger.domain.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.history.lookup.deleted import DeletedObject, find_deleted_by_name
-from ganger.history.lookup.find import (
-    FoundObject,
-    ambiguous_name_error,
-    found_in_namespaces_text,
-    with_date_of_cut,
-)
+from ganger.history.lookup.find import FoundObject, ambiguous_name_error, namesake_hints, with_date_of_cut
 from ganger.interpreting.workloads.jobs.job_view import root_group_of
 from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.interpreting.workloads.jobs.owners import KIND_WORDS, OwnerMetadata, normalize_kind
@@ -47,14 +42,8 @@ def find_gangs_and_pods_of_job(
             if not namespaces and kind not in _known_workload_kinds(cluster, records):
                 kind_named(workload)
             text = f"no Pod and no PodGroup in namespace {namespace} belongs to {job_name}"
-            hint = (
-                found_in_namespaces_text(namespaces)
-                if namespaces
-                else _similar_workloads_hint(cluster, records, kind, name)
-            )
-            raise with_date_of_cut(
-                cluster.log, NotFound(f"{text}; {hint}" if hint else text, name=name, kind=workload)
-            )
+            hints = namesake_hints(namespaces) if namespaces else _similar_hints(cluster, records, kind, name)
+            raise with_date_of_cut(cluster.log, NotFound("; ".join([text, *hints]), name=name, kind=workload))
         owned = elsewhere
     return [FoundObject(each_kind, key, job_name) for each_kind, key in root_groups_or_pods_of(state, owned)]
 
@@ -85,14 +74,14 @@ def _known_workload_kinds(cluster: Cluster, records: Sequence[Pod | Group]) -> s
     return {*KIND_WORDS, *owners}
 
 
-def _similar_workloads_hint(cluster: Cluster, records: Sequence[Pod | Group], kind: str, name: str) -> str:
+def _similar_hints(cluster: Cluster, records: Sequence[Pod | Group], kind: str, name: str) -> list[str]:
     known = {
         maker
         for _, each in OwnerLookup.for_cluster(cluster).pair_with_owners(records)
         for maker in each.candidate_job_names(kind)
     }
     similar = get_close_matches(name, sorted(known))
-    return f"similar: {', '.join(f'{kind}/{each}' for each in similar)}" if similar else ""
+    return [f"similar: {', '.join(f'{kind}/{each}' for each in similar)}"] if similar else []
 
 
 def _find_deleted_gangs_of_job(

@@ -21,7 +21,7 @@ from ganger.history.lookup.find import (
     AmbiguousName,
     FoundObject,
     format_job_list,
-    found_in_namespaces_text,
+    namesake_hints,
     with_date_of_cut,
 )
 from ganger.history.lookup.jobs import top_level_job_of
@@ -263,8 +263,7 @@ class JobFinder:
             name, sorted(node.ref.name for node in self._jobs_of_kind(word, self._namespace))
         )
         hints = [f"similar: {', '.join(f'{word}/{each}' for each in similar)}"] if similar else []
-        if elsewhere := self._find_in_all_namespaces(word, name):
-            hints = [found_in_namespaces_text([ref.namespace for ref in elsewhere])]
+        hints = namesake_hints([ref.namespace for ref in self._find_in_all_namespaces(word, name)]) or hints
         text = f"no Pod and no PodGroup in namespace {self._namespace} belongs to {word}/{name}"
         message = "; ".join([f"{text}, and no such object was read", *hints])
         return with_date_of_cut(self._cluster.log, NotFound(message, name=name, kind=kind))

@@ -5,7 +5,7 @@ from functools import cache
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import Kind, find_kind, not_found_error
 from ganger.domain.kube.phrase import Ref
-from ganger.history.lookup.find import found_in_namespaces_text, logged_namespaces_of, with_date_of_cut
+from ganger.history.lookup.find import logged_namespaces_of, namesake_hints, with_date_of_cut
 from ganger.store.log import EventLog
 
 
@@ -42,5 +42,5 @@ def find_recorded_object(log: EventLog, kind: Kind, namespace: str, name: str, *
         raise with_date_of_cut(log, not_found_error(kind, name))
     if len(homes) == 1 and not only:
         return Ref(kind.name, homes[0], name)
-    message = f'{kind.resource} "{name}" not found; {found_in_namespaces_text(homes)}'
+    message = "; ".join([not_found_error(kind, name).message, *namesake_hints(homes)])
     raise with_date_of_cut(log, NotFound(message, name=name, group=kind.group, kind=kind.plural))

@@ -39,7 +39,7 @@ from ganger.history.history import (
     newest_event_of,
     require_attempt_payload,
 )
-from ganger.history.lookup.find import found_in_namespaces_text, namespaces_with_name, with_date_of_cut
+from ganger.history.lookup.find import namesake_hints, namespaces_with_name, with_date_of_cut
 from ganger.interpreting.describing.figures import LogMoment
 from ganger.interpreting.workloads.read_scope import (
     has_unreadable,
@@ -322,8 +322,7 @@ class PastCluster:
             if waiting:
                 verbs = by_count(len(waiting), "refers to it and waits", "refer to it and wait")
                 yield f"{format_pod_names(waiting)} {verbs}"
-        if elsewhere := namespaces_with_name(self.state, kind, key.rpartition("/")[2]):
-            yield found_in_namespaces_text(elsewhere)
+        yield from namesake_hints(namespaces_with_name(self.state, kind, key.rpartition("/")[2]))
 
 
 def _placement_time_key(pod: Pod) -> tuple[int, int]:

@@ -433,6 +433,35 @@ def test_existing_and_unknown_foreign_names_get_identical_responses(api: Api) ->
         assert answer(url, ADMIN, "zz") != answer(url, ADMIN, "yy"), url
 
 
+def test_a_tenant_gets_no_hint_at_other_namespaces_whatever_its_wording(
+    api: Api, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    hinted = []
+
+    def reworded(namespaces: Sequence[str]) -> str:
+        hinted.append(namespaces)
+        return f"have a look at {' or '.join(namespaces)}"
+
+    monkeypatch.setattr("ganger.history.lookup.find.found_in_namespaces_text", reworded)
+    theirs = [group("twin", 1, namespace=THEIRS), pod("twin", group="twin", namespace=THEIRS)]
+    theirs[1]["metadata"]["labels"] = {"batch.kubernetes.io/job-name": "twin"}
+    api.served.cluster.apply(theirs)
+    kinds = ("pods", "podgroups", "jobs")
+    paths = (f"{OURS}/{{}}/twin/", "/ui/namespaces/default/{}/twin/")
+    urls = [
+        (path.format(kind) + route).removesuffix("/")
+        for path, kind, route in product(paths, kinds, ("", "why", "history", "map", "whatif?change=delete"))
+    ]
+    urls += (f"{GANGER_V1}/rejections?namespace=default&object={kind}/twin" for kind in kinds)
+    for url in urls:
+        assert THEIRS not in api.client.get(url, headers=READER).text, url
+        assert not hinted, url
+    for kind in ("pods", "podgroups"):
+        assert f"have a look at {THEIRS}" in api.client.get(f"{OURS}/{kind}/twin/why", headers=ADMIN).text
+    reply = api.client.get(f"{GANGER_V1}/rejections?namespace=default&object=jobs/twin", headers=ADMIN)
+    assert f"have a look at {THEIRS}" in reply.text
+
+
 def _record_foreign_name(api: Api) -> Advising:
     """The message of the reader's Pod names a Pod of the other tenant, which is deleted then."""
     theirs = pod("zzbig-llama", cpu="6", node="n1", namespace=THEIRS)
