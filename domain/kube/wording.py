@@ -75,11 +75,11 @@ def gpu_noun(cards: float) -> str:
     return "GPU" if format_gpus(cards) == "1" else "GPUs"
 
 
-def its_pods_clause(count: int, total: int) -> str:
+def its_pods_clause(count: int, total: int, noun: str = "Pod") -> str:
     """Return a phrase for some of a job's Pods: `2 of its 4 Pods`, `its 4 Pods` or `its Pod`."""
     if count < total:
-        return f"{count} of its {total} Pods"
-    return by_count(count, "its Pod", f"its {count} Pods")
+        return f"{count} of its {total} {noun}s"
+    return by_count(count, f"its {noun}", f"its {count} {noun}s")
 
 
 def plural(noun: str) -> str:

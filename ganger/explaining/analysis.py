@@ -119,7 +119,7 @@ class Analysis(msgspec.Struct, frozen=True, kw_only=True):
     `evicted` says which entity preempted the object. `capacity` is that of a node.
 
     `summary` is the scheduler's message, `note` one sentence about the present state. `awaited` names the
-    victims that have not ended yet.
+    victims that have not ended yet. `reservation_clause` is the part of `note` about its reserved nodes.
     """
 
     object: ObjectRef
@@ -127,6 +127,7 @@ class Analysis(msgspec.Struct, frozen=True, kw_only=True):
     verdict: VerdictKind
     summary: str = ""
     note: str = ""
+    reservation_clause: str = ""
     awaited: Phrase = ()
     entity: str | None = None
     lane: str | None = None

@@ -34,6 +34,7 @@ from ganger.interpreting.describing.next_try import (
     queue_position,
     retry_event_types,
 )
+from ganger.interpreting.describing.queue_listing import reserved_nodes_clause
 
 _VERDICT_BY_OUTCOME = {
     LastOutcome.UNTRIED: VerdictKind.PENDING,
@@ -179,6 +180,7 @@ def with_scheduling_queue_state(question: Question, analysis: Analysis, entity: 
         attempts=entity.attempts,
         next_try=None if due is None else rfc3339_micro(due),
         woken_by=retry_event_types(state, entity),
+        reservation_clause="" if state.policy is None else reserved_nodes_clause(state, entity, now),
         hold=None if gate is None else Gate(plugin=gate.plugin, text=gate.text),
         cause=cause_of_claim_gate(state, entity),
         line=queue_position(state, entity, now),

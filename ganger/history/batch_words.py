@@ -155,16 +155,16 @@ class BatchWords:
             was_bound = pod is not None and pod.node is not None
             fields = _changed_fields(self._payload_at(record.manifest), update, was_bound=was_bound)
         clauses = [summarize_event(update, subject, changed=fields or ())]
-        phase = None
+        many = ""
         if pod is not None and isinstance(update, ev.PodUpdated):
             phase = pod_phase_in(update)
             if update.status is UNSET and phase not in (None, pod.phase):
                 clauses.append(f"is {phase}")
             if update.group != pod.group:
                 clauses.append(f"moved to the gang {update.group}" if update.group else "left its gang")
-        text = ", ".join(filter(None, clauses)) or "changed"
-        is_phase = text == f"is {phase}"
-        return _Words(subject, text, f"are {phase}" if is_phase else "")
+            elif _has_only_status(update):
+                many = f"are {phase}"
+        return _Words(subject, ", ".join(filter(None, clauses)) or "changed", many)
 
     def _describe_read_object(self, stored: StoredEvent, seen: ev.ObjectObserved) -> _Words:
         ref = Ref.parse(ev.subject_of_read_object(seen))
@@ -177,14 +177,15 @@ class BatchWords:
             describer.describe(earlier, stored)
         change = describer.describe(seen, stored, _changed_fields(earlier, seen))
         assert change is not None
-        text = change.text.removeprefix(f"{format_subject(ref.subject)} ")
         if change.is_noise:
             return _Words(ref.subject, "changed in status or metadata", "changed in status or metadata")
         if earlier is not None:
-            return _Words(ref.subject, text)
+            return _Words(ref.subject, change.predicate)
         verb = "first recorded" if known is None else "changed"
         has_details = not change.said
-        return _Words(ref.subject, f"{verb}: {text}") if has_details else _Words(ref.subject, verb, verb)
+        if has_details:
+            return _Words(ref.subject, f"{verb}: {change.predicate}")
+        return _Words(ref.subject, verb, verb)
 
     def _describe_report(self, stored: StoredEvent, report: ev.ObjectObserved | ev.ObjectGone) -> _Words:
         """Describe a Kubernetes Event or a Pod's status as a quote about its object."""
@@ -215,6 +216,11 @@ class BatchWords:
 def _words_of(payload: ev.Payload, subject: str, many: str = "", to_nodes: str = "") -> _Words:
     has_node = getattr(payload, "node", None) is not None
     return _Words(subject, summarize_event(payload, subject), many, to_nodes if has_node else "")
+
+
+def _has_only_status(update: ev.PodUpdated) -> bool:
+    has_more = update.object is not UNSET or update.spared or update.deletion or update.wait
+    return update.status is not UNSET and not has_more
 
 
 def _changed_fields(

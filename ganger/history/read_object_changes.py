@@ -248,6 +248,8 @@ class ObservedChange(NamedTuple):
 
     `holds` is True if the change can block the job. `said` is a key for merging repeated changes, also across
     Pods; it is empty for lifecycle steps such as a suspension. `is_noise` is True if only counters changed.
+    For a job or a Workload, `predicate` is `text` without the object's name, and `end_quote` is what its
+    controller says about its end.
     """
 
     text: str
@@ -257,6 +259,8 @@ class ObservedChange(NamedTuple):
     preemptors: tuple[Ref, ...] = ()
     is_noise: bool = False
     pod_problems: frozenset[PodProblem] = frozenset()
+    predicate: str = ""
+    end_quote: str = ""
 
 
 class ObservedChangeDescriber:
@@ -325,12 +329,11 @@ class ObservedChangeDescriber:
             steps := self._admissions.describe_new_steps(payload, manifest, stored)
         ):
             told = join_phrases((step.phrase for step in steps), "; ")
-            text = f"{self._format_ref(ref)} {self._audience.render(told)}"
-            return ObservedChange(
-                text, steps[-1].holds, turn=steps[0].turn, preemptors=tuple(refs_in([told]))
-            )
-        change = self._describe_job_change(payload, manifest, stored.position, fields)
-        return change._replace(text=f"{self._format_ref(ref)} {change.text}")
+            text, preemptors = self._audience.render(told), tuple(refs_in([told]))
+            change = ObservedChange(text, steps[-1].holds, turn=steps[0].turn, preemptors=preemptors)
+        else:
+            change = self._describe_job_change(payload, manifest, stored.position, fields)
+        return change._replace(text=f"{self._format_ref(ref)} {change.text}", predicate=change.text)
 
     def _describe_job_change(
         self,
@@ -359,10 +362,12 @@ class ObservedChangeDescriber:
             return changed
         if others := [field for field in fields or () if field.path[-1] not in _FIELDS_OF_STEPS]:
             steps.append(describe_fields(seen.kind, others))
+        end = facts.succeeded or facts.failed
         return ObservedChange(
             ", ".join(steps),
             bool(facts.suspended or facts.failed),
             turn=_lifecycle_change_between(before, facts),
+            end_quote=f"{end.reason}: {end.message}" if end else "",
         )
 
     def _format_ref(self, ref: Ref) -> str:

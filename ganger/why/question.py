@@ -19,7 +19,6 @@ from ganger.history.stops import stops_of_job
 from ganger.history.times.present import present_time
 from ganger.history.wait import summarize_wait
 from ganger.interpreting.describing.figures import VerdictKind
-from ganger.interpreting.describing.queue_listing import without_reserved_nodes_clause
 from ganger.interpreting.describing.stop_words import describe_last_eviction
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Stage
@@ -201,8 +200,9 @@ def _without_own_reservations(before: Conclusions) -> Conclusions:
     from ganger.why.checks.scheduling.own_reservation import OwnReservationCheck
 
     findings = tuple(each for each in before.findings if each.code not in OwnReservationCheck.codes)
+    clause = before.analysis.reservation_clause
     notes = tuple(
-        tuple(without_reserved_nodes_clause(part) if isinstance(part, str) else part for part in note)
+        tuple(part.replace(clause, "") if isinstance(part, str) else part for part in note)
         for note in before.status.notes
     )
     return replace(before, findings=findings, status=replace(before.status, notes=notes))

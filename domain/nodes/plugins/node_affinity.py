@@ -102,13 +102,15 @@ class NodeAffinityPlugin(NodeFilter, FactsScore):
                 yield f"no node has the label {key}"
 
 
-def describe_missing_labels(shape: PodShape, nodes: Sequence[NodeFacts]) -> tuple[str, ...]:
+def describe_missing_labels(
+    shape: PodShape, nodes: Sequence[NodeFacts], *, counts_values: bool = True
+) -> tuple[str, ...]:
     """Return a sentence for each label that the closest nodes lack; none if the labels are not the cause."""
     difference = find_unmet_node_labels(shape, nodes)
     if difference is None:
         return ()
     return tuple(
-        _describe_missing_label(each, one, nodes)
+        _describe_missing_label(each, one, nodes, counts_values=counts_values)
         for each in (difference, *_difference_of_other_nodes(shape, difference, nodes))
         for one in each.lacked[:_MAX_LISTED]
     )
@@ -130,7 +132,7 @@ def _difference_of_other_nodes(
 
 
 def _describe_missing_label(
-    difference: LabelDifference, wanted: Requirement, nodes: Sequence[NodeFacts]
+    difference: LabelDifference, wanted: Requirement, nodes: Sequence[NodeFacts], *, counts_values: bool
 ) -> str:
     """Return a text such as `no node has the label pool=trainig (did you mean pool=training?)`."""
     which, text = "no node", selector_text((wanted,))
@@ -140,10 +142,8 @@ def _describe_missing_label(
         correction = f"{meant.key}={meant.values[0]}" if meant.key == wanted.key else meant.key
         return f"{which} has the label {text} (did you mean {correction}?)"
     if values := Counter(node.labels[wanted.key] for node in nodes if wanted.key in node.labels):
-        return (
-            f"{which} {'has the label' if wanted.operator == 'In' else 'matches'} "
-            f"{text} ({_describe_label_values(values)})"
-        )
+        lack = f"{which} {'has the label' if wanted.operator == 'In' else 'matches'} {text}"
+        return f"{lack} ({_describe_label_values(values)})" if counts_values else lack
     return f"{which} has the label {text}"
 
 

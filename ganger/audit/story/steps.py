@@ -158,7 +158,7 @@ def _repeats_failure(run: EventRun, steps: Sequence[StoryStep]) -> bool:
         return False
     changes = filter(None, (step.runs[0].change for step in steps if step.wait is None))
     words = run.change.said[-1]
-    return any(each.turn is LifecycleChange.ENDED and each.text.endswith(words) for each in changes)
+    return any(each.turn is LifecycleChange.ENDED and each.end_quote == words for each in changes)
 
 
 def _is_announced_by_previous_step(before: StoryStep, run: EventRun) -> bool:

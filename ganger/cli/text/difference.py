@@ -11,7 +11,13 @@ from ganger.cli.text.tables import add_table
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import parse_rfc3339, truncate_to_seconds
 from ganger.domain.kube.wording import by_count, count_noun
-from ganger.interpreting.describing.difference import FieldChange, ObjectChange, QueueChange, StateDifference
+from ganger.interpreting.describing.difference import (
+    LABEL_FIELD,
+    FieldChange,
+    ObjectChange,
+    QueueChange,
+    StateDifference,
+)
 from ganger.interpreting.describing.figures import LogMoment
 
 _CHANGE_SIGNS: dict[str, Cell] = {
@@ -141,7 +147,7 @@ def _describe_field_change(field: FieldChange, change: str) -> str | None:
     value = field.after if field.before is None else field.before
     return (
         None
-        if (field.field, value) in _DEFAULT_VALUES or field.field.startswith("label ")
+        if (field.field, value) in _DEFAULT_VALUES or field.field.startswith(LABEL_FIELD)
         else f"{field.field} {value}"
     )
 

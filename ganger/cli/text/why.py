@@ -50,6 +50,7 @@ from ganger.why.answer.wait_lines import (
     describe_retry_triggers,
     describe_wait_time_and_attempts,
     format_past_time,
+    format_time_or_age,
     resource_user_lines,
 )
 
@@ -213,7 +214,7 @@ def _add_queue_and_wait_status(page: TextLines, explanation: Explanation, *, pas
         scheduled = explanation.object.kind in ("Pod", "PodGroup", "CompositePodGroup")
         page.add_field_if_set(
             "Since" if scheduled else "Created",
-            format_past_time(explanation, explanation.since, exact=exact).removeprefix("at "),
+            format_time_or_age(explanation, explanation.since, exact=exact),
         )
 
 
@@ -258,7 +259,7 @@ def _add_jobs_ahead_in_queue(page: TextLines, position: QueuePlace) -> None:
 
 
 def _attempt_text_parts(answer: Explanation, attempt: Attempt, *, exact: bool) -> tuple[Cell, ...]:
-    when = format_past_time(answer, attempt.time, exact=exact).removeprefix("at ")
+    when = format_time_or_age(answer, attempt.time, exact=exact)
     return (
         f"{attempt.number} at position {attempt.position}, {when}",
         (f" ({detail_lines.describe_attempt_log_position(attempt)})", FAINT),

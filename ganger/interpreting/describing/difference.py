@@ -41,6 +41,9 @@ Facets = dict[str, str]
 ManifestReader = Callable[[Collection[int]], Mapping[int, Mapping[str, Any]]]
 """Returns the manifests at some positions of the log."""
 
+LABEL_FIELD = "label "
+"""The start of the name under which a label of a node is compared."""
+
 _PATHS_OF_FACETS = (("spec", "nodeName"), ("metadata", "deletionTimestamp"))
 """The fields that the facets `node` and `terminating` tell."""
 
@@ -303,7 +306,7 @@ def _node_fields_to_compare(state: State, record: NodeRecord) -> Facets:
                 f"allocatable {name}": to_quantity(name, amount) for name, amount in facts.allocatable.items()
             },
             "taints": ", ".join(map(format_taint, facts.taints)),
-            **{f"label {name}": value for name, value in facts.labels.items()},
+            **{LABEL_FIELD + name: value for name, value in facts.labels.items()},
             "manifest": _format_manifest_position(record.manifest),
         }
     )

@@ -1,6 +1,5 @@
 """The listing of the scheduling queue: what waits, in which state and place, since when, and for what."""
 
-import re
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -154,7 +153,7 @@ def is_preemptor_without_backoff(state: State, entity: Entity) -> bool:
 def describe_retry_trigger(state: State, entity: Entity, now: int) -> str:
     """Describe when a refused `entity` is retried, as precisely as the queueing hints allow."""
     if state.policy is not None:
-        return f"as soon as it can start{_reserved_nodes_clause(state, entity, now)}"
+        return f"as soon as it can start{reserved_nodes_clause(state, entity, now)}"
     when = "when its nominated node changes, " if entity.verdict is LastOutcome.WAITING else "when "
     match entity.wakes_on:
         case ChangeKind.OWN:
@@ -177,11 +176,7 @@ def describe_retry_trigger(state: State, entity: Entity, now: int) -> str:
             )
 
 
-def without_reserved_nodes_clause(note: str) -> str:
-    return re.sub(r"; it has reserved [\d,]+ nodes?", "", note)
-
-
-def _reserved_nodes_clause(state: State, entity: Entity, now: int) -> str:
+def reserved_nodes_clause(state: State, entity: Entity, now: int) -> str:
     from ganger.domain.scheduling.gpu.reservations import active_reservations
 
     own = (

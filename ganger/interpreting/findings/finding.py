@@ -6,7 +6,7 @@ from typing import Final
 
 import msgspec
 
-from ganger.domain.kube.phrase import ForExisting, Part, Phrase, Ref, refs_in
+from ganger.domain.kube.phrase import ForExisting, Phrase, Ref, join_phrases, refs_in
 from ganger.interpreting.findings.codes import NOT_READ, Code, Trait, codes_with
 from ganger.interpreting.findings.commands import Command
 from ganger.interpreting.findings.edits import Edit
@@ -292,6 +292,7 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     topic: Topic | None = None
     shortage: NodeShortage | QuotaShortage | None = None
     standing: str = ""
+    is_behind_others: bool = False
     overtaking: str = ""
     is_detail: bool = False
     allows_manual_nodes: bool = False
@@ -349,13 +350,10 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
 
     @property
     def sentence(self) -> Phrase:
-        """The standing and all facts in one line. No `;` follows a clause that ends in `:`."""
-        words: list[Part] = [f"it {self.standing}; "] if self.standing else []
-        gap = ""
-        for fact in (*self.facts, *([(self.overtaking,)] if self.overtaking else [])):
-            words += (gap, *fact)
-            gap = " " if _ends_with_colon(fact) else "; "
-        return tuple(words)
+        """The standing and all facts in one line."""
+        standing = [(f"it {self.standing}",)] if self.standing else []
+        overtaking = [(self.overtaking,)] if self.overtaking else []
+        return join_phrases((*standing, *self.facts, *overtaking), "; ")
 
     def with_first_clauses(self, more: Iterable[Phrase]) -> "Finding":
         """Return a copy with `more` ahead of its other clauses, where a short answer will not cut them."""
@@ -397,7 +395,3 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
         """Whether the finding concerns nodes or quota, rather than a rule that applies to each Pod."""
         is_of_nodes = self.stage is Stage.SCHEDULING and self.code != Code.SCHEDULING_MINIMUM
         return is_of_nodes or self.has(Trait.LACKS_ROOM_BEFORE_NODES)
-
-
-def _ends_with_colon(clause: Phrase) -> bool:
-    return bool(clause) and str(clause[-1]).endswith(":")

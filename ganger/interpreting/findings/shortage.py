@@ -59,11 +59,15 @@ class GangPart(NamedTuple):
 
 
 class NodesWithTrait(NamedTuple):
-    """Nodes of which the same is true, such as `is` and `cordoned`."""
+    """Nodes of which the same is true, such as `is` and `cordoned`.
+
+    A `trait` that has a figure also comes `without_figures`, for comparing clusters of different sizes.
+    """
 
     names: tuple[str, ...]
     verb: str
     trait: str
+    without_figures: str = ""
 
 
 class Holder(NamedTuple):
@@ -125,6 +129,7 @@ class ShortageRow(msgspec.Struct, frozen=True, kw_only=True):
     """The most that any selected node has of the scarcest resource."""
     largest_after_daemons: int
     unmet_labels: tuple[str, ...] = ()
+    unmet_labels_without_counts: tuple[str, ...] = ()
     """If no node is selected, a sentence for each label that is missing, with the values that exist."""
     domains: tuple[str, ...] = ()
     """If no topology domain suits all rows, the domains that have a usable node for this row."""

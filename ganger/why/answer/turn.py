@@ -71,6 +71,7 @@ def with_turn(case: Case, main: Finding) -> Finding:
     return replace(
         main,
         standing=_describe_standing(len(ahead), len(competitors.ahead), is_strict=is_strict),
+        is_behind_others=bool(ahead),
         overtaking=overtakers and f"{overtakers} started before it",
         remedies=tuple(others),
     )

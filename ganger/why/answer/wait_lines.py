@@ -23,9 +23,13 @@ def format_time_since(explanation: Explanation, since: str | None, *, exact: boo
 
 def format_past_time(explanation: Explanation, time: str, *, exact: bool) -> str:
     """Return `9d7h ago`, or if `exact`, `at 2026-01-14T06:43:08Z`."""
-    if exact:
-        return f"at {strip_zero_micros(time)}"
-    return f"{_format_age(explanation, time) or '0s'} ago"
+    when = format_time_or_age(explanation, time, exact=exact)
+    return f"at {when}" if exact else when
+
+
+def format_time_or_age(explanation: Explanation, time: str, *, exact: bool) -> str:
+    """Return `9d7h ago`, or if `exact`, `2026-01-14T06:43:08Z`."""
+    return strip_zero_micros(time) if exact else f"{_format_age(explanation, time) or '0s'} ago"
 
 
 def _format_age(explanation: Explanation, time: str | None) -> str:
@@ -112,7 +116,7 @@ def _describe_resource_user(explanation: Explanation, holder: Holder, *, exact: 
 
 def _describe_overtaker(explanation: Explanation, each: Overtaker, *, exact: bool) -> str:
     pods = count_noun(each.pods, "Pod")
-    started = format_past_time(explanation, each.started, exact=exact).removeprefix("at ")
+    started = format_time_or_age(explanation, each.started, exact=exact)
     return (
         f"{_format_job_name(each, explanation.object.namespace)} "
         f"({pods}{_priority_suffix(each)}, started {started})"

@@ -4,11 +4,10 @@ A kind is a text such as `scheduling.resources: a node is cordoned`. It has no n
 jobs, so one example gives the same text as a thousand.
 """
 
-import re
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from itertools import chain
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -28,10 +27,6 @@ from ganger.why.case.planned_pods import plan_job_with_all_pods
 from ganger.why.checks.shortage.capacity import NodeCapacity, requests_of
 from ganger.why.checks.shortage.demand import GroupDemand, demand_of_pods, demands_of_entity
 from ganger.why.checks.shortage.record import exceeds_empty_nodes
-
-_FIGURE_IN_TRAIT: Final = re.compile(r"^(only|at most) \S+( \w*B\b)?|^\d+|s?( each)?$")
-_COUNTED_JOBS: Final = re.compile(r"(at least )?\d[\d,]* jobs?")
-_LABEL_VALUES: Final = re.compile(r" \(\d+ nodes? ha.*")
 
 
 class Obstacles(NamedTuple):
@@ -85,7 +80,7 @@ def rank_nodes(findings: Sequence[Finding]) -> dict[str, int]:
 
 
 def _kinds_in_finding(finding: Finding, concluded: Conclusions) -> Iterator[str]:
-    yield _COUNTED_JOBS.sub("jobs", finding.standing)
+    yield "is waiting behind jobs" if finding.is_behind_others else finding.standing
     if finding.overtaking:
         yield "later jobs started before it"
     yield from (f"a {ref.kind}" for ref in refs_in((finding.summary, *finding.clauses)))
@@ -124,7 +119,7 @@ def _kinds_in_node_shortage(shortage: NodeShortage) -> Iterator[str]:
 
 def _kinds_in_row(row: ShortageRow) -> Iterator[str]:
     yield from _kinds_of_nodes((*row.closed, *row.too_small)[:MAX_TRAITS])
-    yield from (_LABEL_VALUES.sub("", each) for each in row.unmet_labels)
+    yield from row.unmet_labels_without_counts
     if row.reserved:
         yield "a node is reserved"
     if row.nearest:
@@ -137,7 +132,7 @@ def _kinds_in_row(row: ShortageRow) -> Iterator[str]:
 
 
 def _kinds_of_nodes(traits: Sequence[NodesWithTrait]) -> Iterator[str]:
-    return (f"a node {each.verb} {_FIGURE_IN_TRAIT.sub('', each.trait)}" for each in traits)
+    return (f"a node {each.verb} {each.without_figures or each.trait}" for each in traits)
 
 
 def _kinds_in_quota_shortage(shortage: QuotaShortage) -> Iterator[str]:

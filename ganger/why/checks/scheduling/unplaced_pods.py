@@ -126,7 +126,7 @@ def describe_pending_if_same_role(job: JobView, number: int) -> str:
     )
     if len(found) != 1 or (index := found.pop()) is None or number > len(job.pending):
         return ""
-    return its_pods_clause(number, roles[index].number).replace("Pod", f"{roles[index].name} Pod")
+    return its_pods_clause(number, roles[index].number, f"{roles[index].name} Pod")
 
 
 def refusal_cause_clauses(analysis: Analysis) -> tuple[Phrase, ...]:

@@ -77,7 +77,8 @@ class RowMaker:
             nearest_free=nearest_free,
             largest=int(capacity.allocatable(resources[0])[self._selected].max(initial=0)),
             largest_after_daemons=int(capacity.after_daemons(resources[0])[self._selected].max(initial=0)),
-            unmet_labels=self._unmet_labels(),
+            unmet_labels=self._unmet_labels(counts_values=True),
+            unmet_labels_without_counts=self._unmet_labels(counts_values=False),
             lacks_pod_slots=self._lacks_pod_slots(),
             obstacle=self._obstacle(resources[0]) if self._horizon is Horizon.IF_EMPTY else None,
         )
@@ -248,7 +249,8 @@ class RowMaker:
             left = left & ~small
             if small.any():
                 trait = _describe_small_amounts(resource, amounts[small], request, remark)
-                yield NodesWithTrait(self._names(small), "has", trait)
+                lack = f"{'too little' if amounts[small].any() else 'no'} {resource} {remark}"
+                yield NodesWithTrait(self._names(small), "has", trait, lack)
 
     def _nodes_with_faults(self, resource: str, nodes: Mask) -> Iterator[NodesWithTrait]:
         for faulty in self._capacity.faulty_nodes(resource):
@@ -270,7 +272,7 @@ class RowMaker:
         noun = "unhealthy GPU" if is_gpu(resource) else f"unhealthy {resource} device"
         for number, names in sorted(by_number.items()):
             each = " each" if len(names) > 1 else ""
-            yield NodesWithTrait(tuple(names), "has", f"{count_noun(number, noun)}{each}")
+            yield NodesWithTrait(tuple(names), "has", f"{count_noun(number, noun)}{each}", noun)
 
     def _count_nodes_in_use(self) -> int:
         nodes = np.flatnonzero(self._usable & ~self._reserved_nodes)
@@ -311,10 +313,11 @@ class RowMaker:
             else "the labels that it selects"
         )
 
-    def _unmet_labels(self) -> tuple[str, ...]:
+    def _unmet_labels(self, *, counts_values: bool) -> tuple[str, ...]:
         if self._access.selected.any():
             return ()
-        missing = describe_missing_labels(self._need.shape, self._capacity.columns.facts)
+        nodes = self._capacity.columns.facts
+        missing = describe_missing_labels(self._need.shape, nodes, counts_values=counts_values)
         return missing or (f"no node matches {self._selector_text()}",)
 
     def _names(self, nodes: Mask) -> tuple[str, ...]:
