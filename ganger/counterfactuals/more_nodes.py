@@ -1,7 +1,7 @@
 """Add nodes like existing ones or, if none of those is enough, nodes with what the others lack."""
 
 from collections import Counter
-from collections.abc import Hashable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from copy import deepcopy
 from functools import partial, reduce
 from hashlib import sha256
@@ -22,7 +22,7 @@ from ganger.domain.kube.node_facts import NodeFacts, node_facts
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key, round_up_to_quota_unit
 from ganger.domain.kube.resources import PODS, to_quantity
-from ganger.domain.kube.wording import count_noun, first_few, plural
+from ganger.domain.kube.wording import count_noun, plural
 from ganger.domain.nodes.eligibility import fits_if_empty
 from ganger.domain.nodes.topology_counts import HOSTNAME
 from ganger.domain.objects import Pod
@@ -30,7 +30,7 @@ from ganger.domain.state.pod_ends import ends_by_itself
 from ganger.domain.state.state import State
 from ganger.domain.volumes.topology import ZONE
 from ganger.explaining.topology_domains import domain_noun
-from ganger.interpreting.findings.edits import ChangeObject, Manifest, PutObject
+from ganger.interpreting.findings.edits import ChangeObject, Edit, Manifest, PutObject
 from ganger.interpreting.findings.finding import Fix, Remedy
 from ganger.interpreting.workloads.jobs.daemon_pods import daemon_pods_among
 
@@ -38,6 +38,8 @@ _MAX_NEW_NODES: Final = 5_000
 """The size of the largest cluster that Kubernetes supports. No trial adds more nodes than that."""
 
 _MAX_NODE_KINDS: Final = 8
+_DEFAULT_MAX_PODS: Final = 110
+"""Source: the kubelet's maxPods."""
 
 
 class _NewNodes(NamedTuple):
@@ -307,10 +309,11 @@ def _describe_new_nodes(context: SearchContext, numbers: Mapping[str, int]) -> s
     if not others:
         return f"{_format_node_count(number)} like {model} to {domain_noun(key)} {domains[0]}"
     racks = f"{len(domains)} {plural(domain_noun(key))}"
+    places = [f"{domain} (like {model})" for domain, model in zip(domains, numbers, strict=True)]
     if len(set(numbers.values())) == 1:
-        return f"{_format_node_count(number)} to each of {racks}, such as {first_few(domains)}"
-    shares = (f"{number} to {domain}" for number, domain in zip(numbers.values(), domains, strict=True))
-    return f"{sum(numbers.values())} nodes to {racks}: {first_few(shares)}"
+        return f"{_format_node_count(number)} to each of {racks}: {', '.join(places)}"
+    shares = (f"{number} to {place}" for number, place in zip(numbers.values(), places, strict=True))
+    return f"{sum(numbers.values())} nodes to {racks}: {', '.join(shares)}"
 
 
 def _zone_and_devices_clause(context: SearchContext, model: str) -> str:
@@ -345,7 +348,11 @@ def rewrite_as_new_node(name: str, zone: str, node: Manifest, left: Mapping[str,
 def _search_new_node_kind(
     context: SearchContext, prover: Prover, requests: Counter[str], most: int
 ) -> tuple[int, Remedy] | None:
-    """Try a new node type with enough resources and the Pods' labels; return the count and remedy."""
+    """Try a new node type with enough resources and the Pods' labels; return the count and remedy.
+
+    The nodes of a test have nothing that the remedy does not tell. So it names the node from which they get
+    all else, or it lists all that the Pods request.
+    """
     labels: dict[str, str] = {}
     for shape in context.shapes:
         labels |= labels_selected_by(shape)
@@ -353,48 +360,93 @@ def _search_new_node_kind(
     labelled = [each for each in every if labels.items() <= each.labels.items()]
     if not (labelled or all(labels.values())):
         return None  # an empty value that no node has is a mistake in the selector
-    every = labelled or every
+    sizeless = [replace(shape, requests=()) for shape in context.shapes]
+    allowed = [each for each in labelled if all(fits_if_empty(each, shape) for shape in sizeless)]
     sizes = {
-        each.name: Counter({name: int(amount) for name, amount in each.allocatable.items()}) for each in every
+        each.name: Counter({name: int(amount) for name, amount in each.allocatable.items()})
+        for each in allowed or labelled or every
     }
     model = min(sizes, key=lambda name: _node_size_sort_key(requests, sizes[name]), default="")
-    size = sizes.get(model, Counter({PODS: most}))
+    size = sizes.get(model, Counter({PODS: _DEFAULT_MAX_PODS}))
+    needed = requests + _daemon_set_requests(context, model)
+    lacking = needed - size
+    if allowed and lacking and _has_more_than_size(context, model, requests.keys() - lacking.keys()):
+        larger = partial(_add_larger_nodes_remedy, context, model, _rounded(needed, lacking))
+        if (found := prover.find_smallest_number(most, larger)) is not None:
+            return found
+    told = _rounded(needed | size, {*requests, *lacking})
+    return prover.find_smallest_number(
+        most, partial(_add_described_nodes_remedy, context, model, told, labels)
+    )
+
+
+def _has_more_than_size(context: SearchContext, model: str, sufficient: Collection[str]) -> bool:
+    """Whether new nodes get something from `model`: `sufficient` resources, taints or a topology domain."""
+    return bool(sufficient or context.state.nodes.facts(model).taints) or (
+        _smallest_topology_key(context) != HOSTNAME
+    )
+
+
+def _rounded(amounts: Mapping[str, int], names: Iterable[str]) -> dict[str, int]:
+    return {name: round_up_to_quota_unit(name, amounts[name]) for name in sorted(names, key=gpus_first_key)}
+
+
+def _describe_size(told: Mapping[str, int]) -> str:
+    return ", ".join(f"{format_amount(name, amount)} {name}" for name, amount in told.items())
+
+
+def _add_larger_nodes_remedy(
+    context: SearchContext, model: str, told: Mapping[str, int], number: int
+) -> Remedy:
+    """Return the remedy that adds `number` copies of `model` with the amounts in `told`."""
+    daemons, drivers = _daemon_set_requests(context, model), NodeDrivers(context, model)
+    left = _allocatable_after_daemon_sets(context, model)
+    left |= {name: to_quantity(name, amount - daemons[name]) for name, amount in told.items()}
+    names, edits = list(islice(_unused_node_names(context, "new"), number)), list[Edit]()
+    for name in names:
+        rewrite_as_new_node(name, "", node := deepcopy(context.stored("Node", model)), left)
+        edits += [PutObject(node), *drivers.edits_to_copy_to(name)]
+    words = f"add {_describe_new_nodes(context, {model: number})}, but with {_describe_size(told)}"
+    return _new_kind_remedy(words + _daemons_clause(daemons, told), names, edits)
+
+
+def _add_described_nodes_remedy(
+    context: SearchContext, model: str, told: Mapping[str, int], labels: Mapping[str, str], number: int
+) -> Remedy:
+    """Return the remedy that adds nodes with only `told`, `labels`, and the DaemonSets of `model`."""
     daemons = _daemon_set_requests(context, model)
-    needed = requests + daemons
-    lacking = {
-        name: round_up_to_quota_unit(name, needed[name]) for name in sorted(needed - size, key=gpus_first_key)
-    }
-    amounts = {
-        name: to_quantity(name, amount - daemons[name]) for name, amount in {**size, **lacking}.items()
-    }
-    words = ", ".join(f"{format_amount(name, amount)} {name}" for name, amount in lacking.items())
-    words = f" with {words}" if words else ""
+    size = {PODS: _DEFAULT_MAX_PODS, **told}
+    left = {name: to_quantity(name, amount - daemons[name]) for name, amount in size.items()}
+    names = list(islice(_unused_node_names(context, "new"), number))
+    nodes = (
+        {
+            "apiVersion": "v1",
+            "kind": "Node",
+            "metadata": {"name": name, "labels": {HOSTNAME: name, **labels}},
+            "status": {"allocatable": left},
+        }
+        for name in names
+    )
+    words = f"add {_format_node_count(number)}"
+    words += f" with {_describe_size(told)}" if told else ""
     words += f" labelled {', '.join(f'{key}={value}' for key, value in labels.items())}" if labels else ""
-    if any(daemons[name] for name in lacking):
-        words += ", including what DaemonSets take"
+    return _new_kind_remedy(words + _daemons_clause(daemons, told), names, map(PutObject, nodes))
 
-    def add_nodes_remedy(number: int) -> Remedy:
-        names = list(islice(_unused_node_names(context, "new"), number))
-        nodes = (
-            {
-                "apiVersion": "v1",
-                "kind": "Node",
-                "metadata": {"name": name, "labels": {HOSTNAME: name, **labels}},
-                "status": {"allocatable": amounts},
-            }
-            for name in names
-        )
-        return Remedy(
-            kind=Fix.ADD_NODES,
-            phrase=(f"add {_format_node_count(number)}{words}",),
-            edits=tuple(map(PutObject, nodes)),
-            subjects=(f"Node/{names[0]}",),
-            before="0",
-            after=str(number),
-            for_job=number,
-        )
 
-    return prover.find_smallest_number(most, add_nodes_remedy)
+def _daemons_clause(daemons: Counter[str], told: Iterable[str]) -> str:
+    return ", including what DaemonSets take" if any(daemons[name] for name in told) else ""
+
+
+def _new_kind_remedy(words: str, names: Sequence[str], edits: Iterable[Edit]) -> Remedy:
+    return Remedy(
+        kind=Fix.ADD_NODES,
+        phrase=(words,),
+        edits=tuple(edits),
+        subjects=(f"Node/{names[0]}",),
+        before="0",
+        after=str(len(names)),
+        for_job=len(names),
+    )
 
 
 def _node_size_sort_key(requests: Counter[str], size: Counter[str]) -> tuple[int, list[int]]:

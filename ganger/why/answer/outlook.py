@@ -16,6 +16,7 @@ from ganger.interpreting.findings.shortage import OBSTACLE_CODES, Horizon, NodeS
 from ganger.why.answer.shown_stops import was_interrupted
 from ganger.why.answer.turn import IS_WAITING, with_turn
 from ganger.why.case.case import Case
+from ganger.why.checks.awaited.ending_jobs import jobs_of_owning_pods
 from ganger.why.checks.shortage.demand import demand_of_whole_job
 from ganger.why.checks.shortage.holders import Occupants, with_quota_holders_sorted
 from ganger.why.checks.shortage.record import (
@@ -25,6 +26,7 @@ from ganger.why.checks.shortage.record import (
     find_shortage,
     with_holders,
 )
+from ganger.why.outlook.competing_jobs import job_of_queried_object
 from ganger.why.outlook.later_copies import jobs_required_by_affinity
 from ganger.why.outlook.prospect import Prospect, findings_left_for_job_alone, prospect_of
 from ganger.why.remedies.judging import case_after_other_jobs
@@ -55,12 +57,13 @@ def with_outlook(case: Case, findings: Sequence[Finding]) -> list[Finding]:
 def _ending_with_wait(main: Finding, others: Sequence[Finding]) -> Sequence[Finding]:
     """Declare that a lack of nodes ends with a lack of quota, if the jobs that free the quota free both.
 
-    The tested wait starts the job. If the quota needs each job of that wait, no second wait follows.
+    The tested wait starts the job. If the quota needs each job of that wait, or the job preempts
+    after it, no second wait follows.
     """
     wait = next((each for each in main.remedies if each.kind == Fix.WAIT_FOR_JOBS and each.proved), None)
     if wait is None or not wait.subjects or not isinstance(main.shortage, QuotaShortage):
         return others
-    if not main.shortage.rows[0].needs_end_of_all([Ref.parse(each) for each in wait.subjects]):
+    if not (wait.evicts or main.shortage.rows[0].needs_end_of_all(list(map(Ref.parse, wait.subjects)))):
         return others
     return [
         replace(each, ends_with=(*each.ends_with, main.stage)) if _lacks_nodes_today(each) else each
@@ -240,6 +243,9 @@ def _remarks_on_outlook(case: Case, findings: Sequence[Finding], prospect: Prosp
     if prospect.outlook is Outlook.WAITING:
         yield from _caveat_for_plain_job(case, findings)
         return
+    for job in case.cached(jobs_of_owning_pods):
+        if job != job_of_queried_object(case):
+            yield (job, " owns it, so waiting for that job to finish does not help")
     if required := jobs_required_by_affinity(case):
         yield ("its pod affinity needs ", *join_first_few((job,) for job in required))
     doubt = (prospect.remains or prospect.doubt) if prospect.outlook is Outlook.UNKNOWN else None

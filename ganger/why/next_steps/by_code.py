@@ -21,9 +21,11 @@ from ganger.why.checks.common.operators import kubectl_logs_command
 from ganger.why.checks.common.program_logs import (
     check_program_runs_remedy,
     component_for_stage,
+    read_program_log_remedy,
     read_stage_logs_remedy,
     remedy_prefix_unless_stalled,
 )
+from ganger.why.checks.scheduling.missing_members import owners_of_members
 
 _MORE_ROOM: Final = "add nodes that suit its Pods, or make the job smaller"
 _AWAIT_RESERVATION: Final = (
@@ -70,10 +72,11 @@ STEPS: Final[Mapping[str, str]] = {
     Code.SCHEDULING_TOPOLOGY: "add nodes where the topology constraint needs them, or loosen the constraint",
     Code.SCHEDULING_VOLUMES: "give its Pods claims whose volumes they can use on a node with free capacity",
     Code.SCHEDULING_WOULD_NOT_BIND: (
-        "change its claims, let ganger read the missing objects, or use kube-scheduler"
+        "change its claims, let ganger read the missing objects, or use another scheduler"
     ),
 }
 
+_OF_MISSING_MEMBERS: Final = (Code.SCHEDULING_MINIMUM, Code.SCHEDULING_NEEDED_MEMBER)
 _OTHER_STAGE_ACTS: Final = {
     Code.CONTROLLER_NOT_RESUMED: Stage.QUEUE,
     Code.SCHEDULING_ROOM_KEPT: Stage.CONTROLLER,
@@ -102,6 +105,8 @@ def next_step_for(case: Case, finding: Finding) -> Remedy:
     when = remedy_prefix_unless_stalled(case, finding.said) if finding.status is Effect.WAITS else ""
     if finding.code == Code.SCHEDULING_ERROR and finding.said and not names_cause(case, finding.said):
         return _read_logs_or_events_step(case, finding, when)
+    if finding.code in _OF_MISSING_MEMBERS and (owners := owners_of_members(case)):
+        return _step_for_owned_members(case.for_other_job(owners[0]), finding)
     if text := STEPS.get(finding.code):
         return Remedy(
             kind=Fix.NEXT_STEP,
@@ -110,6 +115,14 @@ def next_step_for(case: Case, finding: Finding) -> Remedy:
     if stage := _OTHER_STAGE_ACTS.get(finding.code):
         return check_program_runs_remedy(case, component_for_stage(case, stage), when)
     return _read_logs_or_events_step(case, finding, when)
+
+
+def _step_for_owned_members(owner: Case, finding: Finding) -> Remedy:
+    """Point to the controller of a gang's Pods, since a user cannot create one of them."""
+    other = "add a node that suits that member, lower its requests, or "
+    if finding.code == Code.SCHEDULING_MINIMUM:
+        other = "lower the gang's minimum if its other Pods are created only when these run, or else "
+    return read_program_log_remedy(owner, component_for_stage(owner, Stage.CONTROLLER), other)
 
 
 def step_for_unknown_cause(case: Case, doubt: Finding) -> Remedy:

@@ -24,7 +24,12 @@ from ganger.trial.setbacks import is_termination_overdue
 from ganger.trial.trial import Trial
 from ganger.why.case.case import Case
 from ganger.why.case.due_releases import pods_to_be_released
-from ganger.why.checks.awaited.ending_jobs import job_will_end, pod_will_end, running_job_of
+from ganger.why.checks.awaited.ending_jobs import (
+    job_will_end,
+    jobs_of_owning_pods,
+    pod_will_end,
+    running_job_of,
+)
 from ganger.why.checks.awaited.idle_holders import quota_holder_of
 from ganger.why.checks.awaited.stalled_jobs import own_groups_of, unfinished_workload
 from ganger.why.checks.started import enough_pods_are_bound, is_pod_running
@@ -137,7 +142,12 @@ def _scheduler_with_policy(case: Case) -> str:
 def spared_jobs(case: Case) -> frozenset[Ref]:
     """Return the running jobs that this job needs, and that therefore stay on its copies."""
     return frozenset(
-        (*_own_running_job(case), *jobs_required_by_affinity(case), *case.cached(jobs_required_for_quorum))
+        (
+            *_own_running_job(case),
+            *case.cached(jobs_of_owning_pods),
+            *jobs_required_by_affinity(case),
+            *case.cached(jobs_required_for_quorum),
+        )
     )
 
 

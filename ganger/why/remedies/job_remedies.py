@@ -47,22 +47,33 @@ from ganger.why.case.job_edits import (
     template_edits,
 )
 from ganger.why.case.planned_pods import PlannedJob, is_asked_about_whole_job
+from ganger.why.checks.awaited.ending_jobs import jobs_of_owning_pods
 from ganger.why.checks.awaited.stalled_jobs import edits_simulating_job_end
+from ganger.why.checks.scheduling.missing_members import owners_of_members
 from ganger.why.remedies.owned_groups import origin_of_changed_group, remedy_at_origin
 
 
 def to_job_remedy(case: Case, plan: PlannedJob, change: Remedy) -> Remedy | None:
     """Translate a search result for the user, with commands; None if it only edits planned objects."""
+    if _stops_owner(case, change):
+        return None
     objects = _RemedyTranslator(case, plan)
     parts = [objects.translate(each) for each in change.parts or (change,)]
     if None in parts:
         return None
     distinct = {each.phrase: each for each in parts if each is not None}  # unlike Pods can have one template
     whole = replace(combine_remedies(*distinct.values()), evicts=change.evicts)
-    if any(each.kind == Fix.RESUBMIT for each in distinct.values()):
+    if any(each.kind in (Fix.RESUBMIT, Fix.FIX_TEMPLATE) for each in distinct.values()):
         whole = replace(whole, edits=())  # the other parts alone would seem to be not enough
     is_one_by_one = plan.gang is not None or (len(plan.pods) > 1 and not case.job.needs_room_for_all)
     return with_victims_clause(case, whole, are_examples=is_one_by_one)
+
+
+def _stops_owner(case: Case, change: Remedy) -> bool:
+    """Whether `change` deletes or preempts a job on which the waiting job depends, since that owns it."""
+    stopped = {*change.evicts, *(each.key for each in change.edits if isinstance(each, DeleteObject))}
+    owners = map(case.for_other_job, case.cached(jobs_of_owning_pods))
+    return any(pod.key in stopped for owner in owners for pod in owner.job.bound)
 
 
 def with_victims_clause(
@@ -108,7 +119,8 @@ class _RemedyTranslator:
 
     def translate(self, change: Remedy) -> Remedy | None:
         is_shared = change.pods and (self._is_gang_of_several_jobs() or self._changes_only_other_jobs(change))
-        if is_shared and not self._edits_uncreated_object(change):
+        recreates = change.pods and any(isinstance(each, RecreateObjects) for each in change.edits)
+        if (is_shared or (recreates and self._top is None)) and not self._edits_uncreated_object(change):
             return self._owners_templates_remedy(change)
         if change.pods and (self._top is not None or self._edits_uncreated_object(change)):
             return self._template_remedy(change)
@@ -134,15 +146,21 @@ class _RemedyTranslator:
         ):
             return self._delete_jobs_remedy(change)
         change = replace(change, commands=kubectl_commands_for(self._case, change.edits))
-        job = self._case.job
-        if change.kind is Fix.CREATE and change.after and job.wanted and job.parts and not job.missing:
-            if job.asks_for_groups:
-                return None  # no other job can join a group that a controller has made for this job
-            words = (*change.phrase, ", if another job belongs to the gang")
-            return replace(change, kind=Fix.CREATE_BESIDE_JOB, phrase=words)
+        if change.kind is Fix.CREATE and change.after and owners_of_members(self._case):
+            return self._members_of_other_job_remedy(change)
         return (
             self._with_smaller_job(change, change.subjects[0]) if change.kind is Fix.LOWER_MINIMUM else change
         )
+
+    def _members_of_other_job_remedy(self, change: Remedy) -> Remedy | None:
+        """A user cannot create the Pods of a controller, but another job may be meant to join the gang."""
+        case, job = self._case, self._case.job
+        if not (job.wanted and job.parts) or job.missing:
+            return None
+        if job.asks_for_groups or any(has_owner(case, group) for group in job.groups):
+            return None  # no other job can join a group that a controller has made for this job
+        words = (*change.phrase, ", if another job belongs to the gang")
+        return replace(change, kind=Fix.CREATE_BESIDE_JOB, phrase=words)
 
     def _with_smaller_job(self, change: Remedy, gang: str) -> Remedy | None:
         """Shrink a job of ranks with its gang, or its Pods would wait for the ranks without a node."""
@@ -233,6 +251,8 @@ class _RemedyTranslator:
         case = self._case
         pods = [case.state.pods[key] for key in change.pods]
         jobs = [job for job in _distinct_owning_jobs(case, pods) if job.kind not in SCHEDULED_KINDS]
+        if not jobs and (makers := case.cached(jobs_of_owning_pods)):
+            return replace(change, phrase=(change.phrase[0], " the Pods that ", makers[0], " creates"))
         if not jobs:
             return replace(change, commands=kubectl_commands_for(case, change.edits))
         templates = by_count(len(jobs), " the template of ", " the templates of ")
@@ -309,14 +329,18 @@ class _RemedyTranslator:
         return spec
 
     def _remedy_outside_template(self, change: Remedy, roles: Sequence[PodRole], rewrite: Rewrite) -> Remedy:
-        """Return advice on a constraint from a RuntimeClass, the job's operator, or an earlier template."""
-        ref = self._case.ref
-        if any(role.domains for role in roles):
-            how = "without the annotation exclusive-topology"
-        elif name := self._find_runtime_class_with_selector(roles, rewrite):
+        """Return advice on a rule that the template lacks. New Pods would get that rule, too."""
+        ref, facts = self._case.ref, self._top.facts if self._top else None
+        if name := self._find_runtime_class_with_selector(roles, rewrite):
             how = f"without RuntimeClass {name}, which adds the selector, if it can run without that class"
+        elif any(role.domains for role in roles):
+            how = "without the annotation exclusive-topology"
+        elif facts and facts.affinity_annotation:
+            how = f"without the annotation {facts.affinity_annotation}, which gives its Pods that affinity"
         else:
-            how = f"if its Pods have their {change.before} from an earlier template"
+            find = f"find the webhook or policy that adds the {change.before} to the Pods of "
+            words = (find, ref, ", since its template has none")
+            return Remedy(kind=Fix.FIX_TEMPLATE, phrase=words, subjects=(ref.subject,))
         return Remedy(kind=Fix.RESUBMIT, phrase=("submit ", ref, f" again, {how}"), subjects=(ref.subject,))
 
     def _find_runtime_class_with_selector(self, roles: Sequence[PodRole], rewrite: Rewrite) -> str | None:

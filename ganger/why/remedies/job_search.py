@@ -31,7 +31,7 @@ from ganger.trial.trial import Trial, budget_interrupts_cel
 from ganger.why.case.case import Case
 from ganger.why.case.planned_pods import is_asked_about_whole_job, kueue_node_selector, plan_job_with_all_pods
 from ganger.why.case.unhealthy_devices import count_unhealthy_devices
-from ganger.why.checks.awaited.ending_jobs import end_sort_key, job_will_end, running_job_of
+from ganger.why.checks.awaited.ending_jobs import end_sort_key, job_can_end_first, running_job_of
 from ganger.why.checks.scheduling.evictions import is_preemption_overdue
 from ganger.why.remedies.release_short_gangs import try_releasing_short_gangs, try_waiting_for_release
 from ganger.worker.object_views import SystemClass, as_admission_object, visible_record_of
@@ -137,7 +137,9 @@ class JobSearch:
 def other_job_of(case: Case, pod: Pod) -> OtherJob:
     ref = running_job_of(case, pod)
     pods = case.for_other_job(ref).job.pods
-    return OtherJob(ref.subject, pods, partial(job_will_end, case, ref), partial(end_sort_key, case, ref))
+    return OtherJob(
+        ref.subject, pods, partial(job_can_end_first, case, ref), partial(end_sort_key, case, ref)
+    )
 
 
 # The search for changes that would start a Pod or a group. Each is tested on a Trial.

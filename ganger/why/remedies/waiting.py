@@ -23,13 +23,10 @@ from ganger.interpreting.findings.finding import Finding, Fix, Remedy, Stage
 from ganger.trial.setbacks import is_termination_overdue
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.checks.awaited.ending_jobs import end_sort_key, latest_end_of
 from ganger.why.checks.awaited.quota_users import describe_wait, jobs_that_end_no_later, wait_for_jobs_remedy
 from ganger.why.outlook.competing_jobs import job_of_queried_object
-from ganger.why.outlook.later_copies import (
-    jobs_required_by_affinity,
-    jobs_required_for_quorum,
-    users_of_nodes,
-)
+from ganger.why.outlook.later_copies import spared_jobs, users_of_nodes
 from ganger.why.outlook.prospect import findings_left_for_job_alone
 from ganger.why.remedies.job_remedies import with_victims_clause
 from ganger.why.remedies.job_search import JobSearch
@@ -75,12 +72,7 @@ def _describe_tested_wait(case: Case, findings: Sequence[Finding], wait: Remedy)
 
 
 def _jobs_that_may_be_awaited(case: Case) -> list[Ref]:
-    spared = {
-        job_of_queried_object(case),
-        *(part.ref for part in case.job.parts),
-        *jobs_required_by_affinity(case),
-        *case.cached(jobs_required_for_quorum),
-    }
+    spared = {job_of_queried_object(case), *(part.ref for part in case.job.parts), *spared_jobs(case)}
     return [job for job in users_of_nodes(case).ending if job not in spared]
 
 
@@ -110,6 +102,7 @@ def _wait_for_jobs_remedy(case: Case, findings: Sequence[Finding], budget: Searc
     if for_quota and is_enough(for_quota):
         with suppress(BudgetExhausted):  # then the longer list, which is tested, stands
             for_quota = minimal_subset(for_quota, is_enough, len(for_quota)) or for_quota
+            for_quota = minimal_subset(_jobs_that_end_earlier(case, for_quota), is_enough) or for_quota
         return verify_wait_for(for_quota)
     rest = case.after_edits(wait_for_jobs_remedy(case, for_quota).edits) if for_quota else case
     node_remedy = None if rest is None else _search_jobs_freeing_nodes(JobSearch(rest, budget, case))
@@ -131,6 +124,16 @@ def _wait_for_jobs_remedy(case: Case, findings: Sequence[Finding], budget: Searc
     return verify_wait_for(jobs) if jobs else None
 
 
+def _jobs_that_end_earlier(case: Case, awaited: Sequence[Ref]) -> list[Ref]:
+    """Return the jobs whose time limits end them before the last of `awaited`, the earliest first.
+
+    They may free too little, and yet be enough: within its nominal quota, a job takes back what was lent.
+    """
+    last = max(end_sort_key(case, job) for job in awaited)
+    limited = (job for job in _jobs_that_may_be_awaited(case) if latest_end_of(case, job) is not None)
+    return sorted((job for job in limited if end_sort_key(case, job) < last), key=partial(end_sort_key, case))
+
+
 def _search_jobs_freeing_nodes(search: JobSearch) -> Remedy | None:
     found = search.find_changes(search_jobs_to_wait_for) if search.lacks_nodes else None
     if found is not None and found.is_incomplete:
@@ -147,8 +150,7 @@ def _other_jobs_that_can_end(case: Case) -> list[Ref]:
     def domain_and_node(node: str) -> tuple[str, str]:
         return nodes.facts(node).labels.get(level, "") if node in nodes else "", node
 
-    own = {part.ref for part in case.job.parts}
-    jobs = (case.for_other_job(job).job for job in users_of_nodes(case).ending if job not in own)
+    jobs = (case.for_other_job(job).job for job in _jobs_that_may_be_awaited(case))
     first = sorted(
         (min((domain_and_node(str(pod.node)), pod.key) for pod in job.bound), job.ref) for job in jobs
     )

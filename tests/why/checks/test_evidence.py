@@ -90,7 +90,7 @@ def test_tenant_learns_that_the_daemon_crashes_but_not_its_name():
 
 
 @pytest.mark.parametrize(
-    ("selector", "origin"), [({"kata": "true"}, "RuntimeClass kata"), ({}, "an earlier template")]
+    ("selector", "origin"), [({"kata": "true"}, "RuntimeClass kata"), ({}, "find the webhook")]
 )
 def test_a_selector_outside_the_template_is_traced_to_the_runtime_class_that_has_it(selector, origin):
     runtime = thing("RuntimeClass", "kata", api="node.k8s.io/v1", namespace="", handler="kata")
@@ -99,5 +99,5 @@ def test_a_selector_outside_the_template_is_traced_to_the_runtime_class_that_has
     job = batch_job(template={"spec": spec})
     waiting = pod("a", job, "Pending") | {"spec": spec | {"nodeSelector": {"kata": "true"}}}
     told = answer([NODE, runtime, job, waiting], "Job/team/train", forks=20)
-    (advice,) = (each.change for each in told.would_help if each.kind == "resubmit")
+    (advice,) = (each.change for each in told.would_help if each.kind in ("resubmit", "fixTemplate"))
     assert origin in advice

@@ -187,7 +187,7 @@ def _view_of_job(state: State, manifests_at: ManifestsAt, node: JobNode) -> JobV
     records: list[Pod | Group] = [*members, *owned]
     groups = {root.subject: root for each in records if (root := root_group_of(state, each)) is not None}
     view = JobView(node.ref, tuple(parts.values()), tuple(pods), tuple(groups.values()))
-    view = view._replace(pods_need_each_other=_has_gang(state, view) or _needs_each_other_by_kind(view))
+    view = view._replace(pods_need_each_other=has_gang(state, view) or _needs_each_other_by_kind(view))
     if top.facts is None or lacking is None:
         return view
     if top.facts.manager and not (pods or top.facts.has_ended):
@@ -204,9 +204,9 @@ def _view_of_job(state: State, manifests_at: ManifestsAt, node: JobNode) -> JobV
     return view._replace(needed=min(wanted, needed))
 
 
-def _has_gang(state: State, job: JobView) -> bool:
+def has_gang(state: State, job: JobView) -> bool:
     """Whether a scheduler binds the job's Pods together. Kueue admits them together, but binds none."""
-    facts = job.parts[0].facts
+    facts = job.parts[0].facts if job.parts else None
     specs = (
         [(role.template or {}).get("spec") or {} for role in facts.roles] if facts and not job.pods else []
     )

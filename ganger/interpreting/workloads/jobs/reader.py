@@ -218,6 +218,7 @@ class JobFacts(NamedTuple):
     - `evictions_survived`: with more evicted Pods, the job fails for good; None if no such limit is known.
     - `safe_evictions`: so many evicted Pods are known to be replaced without failing the job.
     - `assumed`: a sentence for each value that the job lacks, and that ganger has guessed.
+    - `affinity_annotation`: its annotation from which a webhook makes a pod affinity that `roles` lack.
     - `adds_ports`: whether its operator adds container ports, which `hostNetwork` turns into host ports.
     - `ending_policies`: the policies whose action leads to the phase in `failed`.
     - `used_retries`: the number of its restarts, if it has failed because they reached their limit.
@@ -255,6 +256,7 @@ class JobFacts(NamedTuple):
     evictions_survived: int | None = None
     assumed: tuple[str, ...] = ()
     absent: Ref | None = None
+    affinity_annotation: str = ""
     adds_ports: bool = False
     ending_policies: tuple[LifecyclePolicy, ...] = ()
     used_retries: int = 0

@@ -1,9 +1,11 @@
 """Determines which running jobs end by themselves."""
 
+from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.objects import POD_GROUP, Pod
 from ganger.domain.state.deadlines import latest_deadline
 from ganger.domain.state.pod_ends import will_end
+from ganger.interpreting.workloads.jobs.owners import OwnerMetadata
 from ganger.interpreting.workloads.jobs.ownership import ownership_index_for
 from ganger.interpreting.workloads.jobs.registry import REPEATING_KINDS, readers_in
 from ganger.why.case.case import Case
@@ -42,6 +44,31 @@ def job_will_end(case: Case, ref: Ref) -> bool:
     other = case.for_other_job(ref)
     pods_end = all(pod_will_end(case, pod) for pod in other.job.bound)
     return pods_end and not needs_more_bound_pods(other) and diagnose_stalled_job(case, ref) is None
+
+
+def job_can_end_first(case: Case, ref: Ref) -> bool:
+    """Return True if the job `ref` will end, and can do so while the job of `case` waits."""
+    return job_will_end(case, ref) and ref not in case.cached(jobs_of_owning_pods)
+
+
+def jobs_of_owning_pods(case: Case) -> list[Ref]:
+    """Return the jobs of the running Pods that own this job or its waiting Pods, as a Spark driver does.
+
+    Such a Pod waits for what it has created, and its deletion deletes that, too.
+    """
+    pending = case.job.pending
+    whole = case.for_other_job(running_job_of(case, pending[0])).job if pending else case.job
+    below = [owners for _, owners in case.makers.pair_with_owners(pending)]
+    below += (OwnerMetadata.from_metadata(each.manifest["metadata"]) for each in whole.parts if each.manifest)
+    owning: dict[str, Pod] = {}
+    while below:
+        for owner in below.pop().owners:
+            pod = case.state.pods.get(f"{case.ref.namespace}/{owner.name}")
+            if owner.kind == POD.name and pod is not None and pod.key not in owning:
+                owning[pod.key] = pod
+                below.append(case.makers.owners_of(pod))
+    running = (pod for pod in owning.values() if pod.node and not (pod.terminal or pod.deletion))
+    return sorted({running_job_of(case, pod) for pod in running})
 
 
 def latest_end_of(case: Case, ref: Ref) -> int | None:

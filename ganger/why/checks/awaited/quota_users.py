@@ -11,7 +11,7 @@ from ganger.domain.kube.gpu_names import count_gpu_devices
 from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.interpreting.findings.finding import Finding, Fix, Remedy
 from ganger.why.case.case import Case
-from ganger.why.checks.awaited.ending_jobs import end_sort_key, job_will_end
+from ganger.why.checks.awaited.ending_jobs import end_sort_key, job_can_end_first
 from ganger.why.checks.awaited.stalled_jobs import edits_simulating_job_end
 
 MAX_EXAMINED_JOBS: Final = 100
@@ -38,7 +38,7 @@ def with_quota_user_advice(
     """
     if not should_examine_other_jobs(case):
         return finding
-    pods = {job: case.for_other_job(job).job.pods for job in jobs if job_will_end(case, job)}
+    pods = {job: case.for_other_job(job).job.pods for job in jobs if job_can_end_first(case, job)}
     ends = {job: end_sort_key(case, job) for job in pods}
     gpus = {
         job: sum(count_gpu_devices(pod.spec.shape.requests) for pod in each) for job, each in pods.items()

@@ -94,4 +94,6 @@ class FailedBindingCheck(Check):
 
 def _read_scheduler_log_remedy(case: Case, said: Quoted) -> Remedy:
     when = "" if case.cached(time_without_progress_us) else _RETRY_PREFIX
-    return replace(read_program_log_remedy(case, scheduler_component(said.by), when), kind=Fix.FIX_BINDING)
+    return replace(
+        read_program_log_remedy(case, scheduler_component(case.state, said.by), when), kind=Fix.FIX_BINDING
+    )

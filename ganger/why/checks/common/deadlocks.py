@@ -1,21 +1,23 @@
 """The jobs and the finding of a deadlock, over nodes or over a ResourceQuota."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from msgspec import structs
 
 from ganger.domain.kube.phrase import Phrase, Ref, join_first_few, refs_in
 from ganger.domain.kube.wording import by_count
+from ganger.domain.state.state import State
 from ganger.interpreting.findings.edits import DeleteObject
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
-from ganger.interpreting.workloads.jobs.job_view import JobView
+from ganger.interpreting.workloads.jobs.job_view import JobView, has_gang
 from ganger.interpreting.workloads.jobs.reader import OperatorProgress
 from ganger.why.case.job_edits import delete_jobs_remedy
-from ganger.why.checks.common.pod_faults import untested_remedy
 
 
 def deadlock_finding(
+    state: State,
     code: str,
+    own: JobView,
     job: str | Ref,
     needs: Phrase,
     rivals: Sequence[JobView],
@@ -24,7 +26,7 @@ def deadlock_finding(
 ) -> Finding:
     """Return the finding that `job` and `rivals` block each other, with the remedy to delete `victims`.
 
-    `needs` describes what the job lacks, and `theirs` what the rivals use.
+    `job` is what `own` is called. `needs` describes what it lacks, and `theirs` what the rivals use.
     """
     names = join_first_few((each.ref,) for each in rivals)
     use, their = by_count(len(rivals), "uses", "use"), by_count(len(rivals), "its", "their")
@@ -40,11 +42,24 @@ def deadlock_finding(
         ),
         remedies=(
             _delete_victims_remedy(victims),
-            *untested_remedy(
-                Fix.USE_GANGS, "schedule these jobs as gangs, so that each starts with all its Pods or none"
-            ),
+            *_use_gangs_remedies(state, [own, *rivals]),
         ),
     )
+
+
+def _use_gangs_remedies(state: State, jobs: Sequence[JobView]) -> Iterator[Remedy]:
+    """Yield the advice to make gangs of the jobs that are none."""
+    plain = [job.ref for job in jobs if not is_gang(state, job)]
+    names = ("these jobs",) if len(plain) == len(jobs) else join_first_few((job,) for job in plain)
+    if plain:
+        how = by_count(len(plain), "a gang, so that it", "gangs, so that each")
+        phrase = ("schedule ", *names, f" as {how} starts with all its Pods or none")
+        yield Remedy(kind=Fix.USE_GANGS, phrase=phrase)
+
+
+def is_gang(state: State, job: JobView) -> bool:
+    """Whether the job is a gang, if only with a minCount of 1. Other systems give every job such a group."""
+    return has_gang(state, job) or any(each.policy == "gang" and not each.foreign for each in job.groups)
 
 
 def may_work_with_some_pods(job: JobView) -> bool:

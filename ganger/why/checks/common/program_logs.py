@@ -5,6 +5,7 @@ A remedy has "read the log" only with a command for that.
 
 import re
 from collections.abc import Callable
+from itertools import chain
 from typing import Final, NamedTuple
 
 from ganger.domain.events import PodAdded, PodUpdated
@@ -16,6 +17,7 @@ from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.commands import Command, kubectl, kubectl_logs
 from ganger.interpreting.findings.finding import Finding, Fix, Quoted, Remedy, Stage
+from ganger.interpreting.workloads.jobs.manifests import ManifestSection
 from ganger.interpreting.workloads.jobs.operators import OperatorSignature
 from ganger.interpreting.workloads.jobs.per_state import once_per_state
 from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD
@@ -57,6 +59,7 @@ KUEUE: Final = ClusterComponent(
     OperatorSignature("kueue-controller"),
     kubectl_logs(Ref("Deployment", "kueue-system", "kueue-controller-manager")),
 )
+_SIMULATED_SCHEDULER: Final = ClusterComponent("ganger run or ganger serve")
 
 
 def component_for_stage(case: Case, stage: Stage) -> ClusterComponent:
@@ -71,13 +74,21 @@ def component_for_stage(case: Case, stage: Stage) -> ClusterComponent:
     system = case.unit.reported.gang_system if case.unit else None
     if stage is Stage.QUEUE and not (system and system.schedules):
         return KUEUE
-    names = (pod.spec.scheduler for pod in (*case.job.pending, *case.job.pods))
-    return scheduler_component(
-        next(names, min(system.schedulers) if system and system.schedules else DEFAULT_SCHEDULER)
+    templates = (ManifestSection(role.template or {}) for role in case.job.missing)
+    names = chain(
+        (pod.spec.scheduler for pod in (*case.job.pending, *case.job.pods)),
+        sorted(system.schedulers) if system and system.schedules else (),
+        (each.at("spec").text("schedulerName") for each in templates),
     )
+    return scheduler_component(case.state, next(filter(None, names), DEFAULT_SCHEDULER))
 
 
-def scheduler_component(name: str) -> ClusterComponent:
+def scheduler_component(state: State, name: str) -> ClusterComponent:
+    """Return the program that serves the schedulerName `name`. ganger can serve the default name, too."""
+    if name == DEFAULT_SCHEDULER and state.observed is None:
+        return _SIMULATED_SCHEDULER
+    if name == DEFAULT_SCHEDULER and name in state.schedules:
+        return ClusterComponent("ganger schedule", OperatorSignature("ganger-scheduler"))
     if name == DEFAULT_SCHEDULER:
         return _control_plane_component("kube-scheduler")
     return ClusterComponent(
@@ -141,6 +152,8 @@ def read_program_log_remedy(
 ) -> Remedy:
     """Return a remedy to read a running component's log. `before` and `after` are added around the text."""
     find = f"{before}find the Pod of {program.name}, whose log may say more{after}"
+    if program is _SIMULATED_SCHEDULER:  # it has no Pod
+        find = f"{before}read the output of {program.name}{after}"
     return _program_log_remedy(case, program, f"{before}read the log of {program.name}{after}", find)
 
 

@@ -102,7 +102,9 @@ def _quota_deadlock_finding(quota: Json, case: Case, others: Sequence[Case]) -> 
     )
     limit = f", which allows {to_quantity(resource, hard[short[0]])}, and needs {need} more"
     return deadlock_finding(
+        case.state,
         QuotaDeadlockCheck.codes[0],
+        case.job,
         "it",
         (f" uses {uses} {short[0].removeprefix('requests.')} of ", ref, limit),
         [each.job for each in rivals],

@@ -10,22 +10,25 @@ from dataclasses import replace
 
 from msgspec import structs
 
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
 from ganger.domain.kube.resources import PODS
 from ganger.domain.kube.wording import count_noun
-from ganger.domain.objects import Pod
+from ganger.domain.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.codes import Code
-from ganger.interpreting.findings.finding import Finding
+from ganger.interpreting.findings.finding import Finding, Fix, Remedy
 from ganger.interpreting.workloads.controllers.free_room import FreeRoom
 from ganger.interpreting.workloads.jobs.job_view import JobView
 from ganger.interpreting.workloads.jobs.per_state import once_per_state
 from ganger.interpreting.workloads.jobs.reader import is_active
 from ganger.why.case.case import Case
+from ganger.why.case.group_names import minimum_field_phrase
+from ganger.why.case.job_edits import can_lower_group_minimum
 from ganger.why.checks.awaited.ending_jobs import pod_will_end
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.deadlocks import deadlock_finding, is_idle_until_all_pods_run
+from ganger.why.checks.common.deadlocks import deadlock_finding, is_gang, is_idle_until_all_pods_run
 from ganger.why.checks.common.pod_faults import needed_pod_count
 from ganger.why.checks.common.scale_up import autoscaler_replies_to_pods
 from ganger.why.checks.scheduling.unplaced_pods import describe_pending_if_same_role
@@ -93,8 +96,26 @@ class NodeDeadlockCheck(Check):
         own = _format_total_request(resource, job.bound)
         needs = (f" uses {own} {resource}, and needs capacity for {lacking}",)
         it = "it" if is_asked else job.ref
-        found = deadlock_finding(self.codes[0], it, needs, rivals, theirs, victims)
-        yield structs.replace(found, resource=resource)
+        found = deadlock_finding(case.state, self.codes[0], job, it, needs, rivals, theirs, victims)
+        remedies = (*found.remedies, *_gang_minimum_remedies(case, job))
+        yield structs.replace(found, resource=resource, remedies=remedies)
+
+
+def _gang_minimum_remedies(case: Case, job: JobView) -> Iterator[Remedy]:
+    """Yield the cure for a job that is partly started although it is a gang: its minimum does not suit it."""
+    gang, *others = job.groups or (None,)
+    if gang is None or others or gang.kind != POD_GROUP or not is_gang(case.state, job):
+        return
+    if not can_lower_group_minimum(case, gang.subject):
+        return
+    field = minimum_field_phrase(case, gang) if gang.foreign else ("minCount of ", Ref.parse(gang.subject))
+    bound = len(case.state.members_of(gang.key).bound)
+    if bound < gang.min_count:
+        words = ("lower ", *field, f" to {bound}, if it can finish with the Pods that have nodes")
+    else:
+        needed = bound + _lacking_pod_count(job)
+        words = ("raise ", *field, f" to {needed}, so that its next run starts with all its Pods or none")
+    yield Remedy(kind=Fix.FIX_MINIMUM, phrase=words, subjects=(gang.subject,))
 
 
 def _deferred_pod_count(job: JobView) -> int:

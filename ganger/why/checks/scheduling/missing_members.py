@@ -11,7 +11,7 @@ from ganger.interpreting.workloads.jobs.job_view import group_named_by_templates
 from ganger.interpreting.workloads.jobs.reader import JobPart
 from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader
 from ganger.interpreting.workloads.undeclared_kinds import job_kinds_in
-from ganger.why.case.case import Case
+from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.job_edits import describe_minimum_source, lower_minimum_at_source_remedy
 
 
@@ -48,6 +48,12 @@ def _jobs_naming_group(case: Case, group: Group) -> Iterator[Ref]:
         job = Ref(BatchJobReader.declared.kind.name, group.namespace, manifest["metadata"]["name"])
         if named.get("podGroupName") == group.name and case.for_other_job(job).job.missing:
             yield job
+
+
+def owners_of_members(case: Case) -> list[Ref]:
+    """Return the jobs whose controllers have created the waiting Pods; none if a user has created one."""
+    jobs = dict.fromkeys(case.job_of(pod) for pod in case.job.pending)
+    return [] if any(job.kind in SCHEDULED_KINDS for job in jobs) else list(jobs)
 
 
 def gang_larger_than_job(case: Case) -> Group | None:

@@ -371,7 +371,7 @@ class DeviceClassResourceCheck(Check):
                     f" {resource}, which only DeviceClass {served.name} provides",
                 ),
                 clauses=(("ganger schedule rejects such an extended resource, even if devices are free",),),
-                remedies=untested_remedy(Fix.FIX_TEMPLATE, f"{instead}, or use kube-scheduler"),
+                remedies=untested_remedy(Fix.FIX_TEMPLATE, f"{instead}, or use another scheduler"),
                 resource=resource,
             )
 

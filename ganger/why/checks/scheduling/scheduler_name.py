@@ -219,7 +219,9 @@ def _unresponsive_scheduler_finding(
 ) -> Finding:
     """Reword `finding` for a scheduler that seems to be installed, but has not handled the job's Pods."""
     pod, yet = _find_scheduler_pod(case, name), " yet" if finding.status is Effect.WAITS else ""
-    check = replace(check_program_runs_remedy(case, scheduler_component(name)), kind=Fix.START_SCHEDULER)
+    check = replace(
+        check_program_runs_remedy(case, scheduler_component(case.state, name)), kind=Fix.START_SCHEDULER
+    )
     if pod is not None:
         obstacle = diagnose_obstacle(case, Ref.parse(pod.subject))
         check = obstacle.remedy(Fix.START_SCHEDULER) if obstacle else read_pod_log_remedy(pod)

@@ -119,6 +119,7 @@ class LeaderWorkerSetReader(JobReader):
             if progressing is None
             else OperatorStatus(OperatorProgress.UNREADY, unready, progressing),
             unchecked=by_subgroups if EXCLUSIVE_SUBGROUPS in notes.fields else (),
+            affinity_annotation=EXCLUSIVE_SUBGROUPS if EXCLUSIVE_SUBGROUPS in notes.fields else "",
             makes={"StatefulSet.apps": 1 + (replicas if workers else 0)},
         )
         level = scheduling_level_of(ManifestSection(manifest))

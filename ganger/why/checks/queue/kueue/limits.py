@@ -95,11 +95,24 @@ class KueueQuotaCheck(Check):
             remedies += kueue_quota_remedies(queued, queue, rules)
         if (shortage := kueue_quota_shortage(queued, queue)) is None:
             summary, reasons = _describe_lack_of_flavor(queued, queue, unsuitable)
+            remedies += _topology_remedies(queued)
             yield kueue_finding(queued, Code.QUEUE_NO_FLAVOR, summary, [*clauses, *reasons], remedies)
             return
         clauses = list(dict.fromkeys((*clauses, *unsuitable)))
         finding = kueue_finding(queued, Code.QUEUE_QUOTA_EXCEEDED, (), clauses, remedies)
         yield _with_jobs_to_wait_for(queued, queue, replace(finding.with_shortage(shortage), never=never))
+
+
+def _topology_remedies(queued: QueuedWorkload) -> Iterator[Remedy]:
+    """Yield the cure if topology rules out every flavor. No selector or toleration helps then."""
+    failed = queued.failed_flavor_attempts
+    if not failed or any(each.out != "topology" for each in failed):
+        return
+    flavor = failed[0].flavor
+    words = f"set topologyName of ResourceFlavor {flavor}, or remove the topology annotations of the Pods"
+    if queued.objects.flavors[flavor].topology:
+        words = "request a topology in the annotations of the Pods, or use another queue"
+    yield Remedy(kind=Fix.FIX_TOPOLOGY, phrase=(words,))
 
 
 def _describe_lack_of_flavor(
@@ -193,6 +206,8 @@ def _why_flavor_fails_clauses(
         yield (f"flavor {grade.flavor} has {key}={has}, but the Pods select {selected or 'an empty value'}",)
     elif grade.taint is not None:
         yield (f"flavor {grade.flavor} has the taint {grade.taint.key}, which the Pods do not tolerate",)
+    elif grade.out == "topology" and queued.objects.flavors[grade.flavor].topology:
+        yield (f"flavor {grade.flavor} has a topologyName, and takes only Pods that request a topology",)
     elif grade.out is not None:
         yield (f"flavor {grade.flavor} {_EXCLUSION_TEXTS[grade.out]}",)
     elif grade.grade is FitGrade.FITS:

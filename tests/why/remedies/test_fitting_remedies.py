@@ -1,0 +1,138 @@
+"""A remedy fits its cause, and is one that its reader can carry out."""
+
+import pytest
+from msgspec.structs import replace
+
+from ganger.why.checks.common.program_logs import scheduler_component
+from support.objects.build import node
+from support.objects.job_objects import new_job, owned
+from support.objects.queued_jobs import KUEUE_API, full_kueue_queue
+from support.objects.small_jobs import running_job, waiting_job
+from support.objects.trees_of_jobs import REFUSED
+from support.paths import DATA
+from support.questions.asking import answer, case_of, report
+from support.questions.creating import spec_of, thing
+
+GROUPS = "scheduling.k8s.io/v1beta1"
+TAINT = {"key": "team", "value": "ml", "effect": "NoSchedule"}
+
+
+def changes(told):
+    return [each.change for each in told.would_help]
+
+
+def bare_pod(name, cpu, on=None, **fields):
+    spec = spec_of({"cpu": str(cpu)}, **fields) | ({"nodeName": on} if on else {})
+    waiting = {"phase": "Pending", "conditions": [{**REFUSED, "message": "pod group is unschedulable"}]}
+    return thing("Pod", name, spec=spec, status={"phase": "Running"} if on else waiting)
+
+
+def gang(name, minimum):
+    return thing("PodGroup", name, api=GROUPS, spec={"schedulingPolicy": {"gang": {"minCount": minimum}}})
+
+
+def member(group, index, cpu, on=None):
+    return bare_pod(f"{group}-{index}", cpu, on, schedulingGroup={"podGroupName": group})
+
+
+@pytest.mark.parametrize("subject", ["Pod/team/train-0", "Job/team/train", "Pod/team/executor"])
+def test_nobody_is_told_to_wait_for_the_pod_that_owns_the_job_or_to_delete_it(subject):
+    driver, (job, pod) = bare_pod("driver", 6, "n"), waiting_job("train", 4)
+    below = [owned(bare_pod("executor", 4), driver)] if "executor" in subject else [owned(job, driver), pod]
+    told = answer([node("n"), driver, *below], subject, forks=50)
+    assert told.outlook == "stuck"
+    assert {each.kind for each in told.would_help} == {"addNodes", "lowerRequest"}
+    assert not any("create it again" in each for each in changes(told))
+
+
+def test_a_job_with_an_owner_waits_for_other_jobs():
+    driver = bare_pod("driver", 4, "n")
+    objects = [node("n"), driver, owned(bare_pod("executor", 4), driver), *running_job("other", 4)]
+    wait = answer(objects, "Pod/team/executor", forks=50).would_help[0]
+    assert (wait.kind, list(wait.subjects)) == ("waitForJobs", ["Job/team/other"])
+
+
+def test_the_wait_is_for_the_job_after_which_the_queue_takes_back_its_quota():
+    """The borrower has no time limit. Job probe frees 1 of the 9 lacking GPUs, within an hour."""
+    objects = report("own-small-job", DATA / "saved_clusters" / "least_remedies")
+    wait = answer(objects, "Job/lab/train", forks=300).would_help[0]
+    assert (wait.kind, list(wait.subjects), wait.proved) == ("waitForJobs", ["Job/lab/probe"], True)
+    assert [each.subject for each in wait.loses] == ["JobSet/other/guest"]
+
+
+def test_the_pod_of_a_job_is_changed_in_the_template():
+    told = answer([node("n"), *waiting_job("train", 12)], "Pod/team/train-0", forks=50)
+    (lower,) = (each.change for each in told.would_help if each.kind == "lowerRequest")
+    assert "in the template of Job train, and submit it again" in lower
+
+
+def test_a_job_that_may_not_use_the_larger_node_is_no_rival():
+    tainted = node("n") | {"spec": {"taints": [TAINT]}}
+    objects = [tainted, *waiting_job("train", 12, tolerations=[TAINT]), *waiting_job("other", 8, minute=1)]
+    (more,) = (
+        each for each in answer(objects, "Job/team/train", forks=50).would_help if each.kind == "addNodes"
+    )
+    assert (more.change, list(more.rivals)) == ("add a node like n, but with 12 cpu", [])
+
+
+def test_gangs_in_a_deadlock_are_not_told_to_become_gangs():
+    objects = [node("p"), node("q")]
+    for name in "pq":
+        objects += [gang(name, 2), member(name, 0, 8, name), member(name, 1, 8)]
+    told = answer(objects, "PodGroup/team/p", forks=50)
+    assert told.findings[0].code == "scheduling.deadlock"
+    assert "useGangs" not in {each.kind for each in told.would_help}
+    assert any(each.startswith("lower minCount of PodGroup p to 1, if") for each in changes(told))
+
+
+@pytest.mark.parametrize("subject", ["Training/team/ring", "PodGroup/team/ring", "Pod/team/ring-0"])
+def test_nobody_is_told_to_create_a_pod_of_an_operator(subject):
+    job = thing("Training", "ring", api="example.com/v1")
+    job["metadata"]["uid"] += "-job"
+    made = [owned(each, job) for each in (gang("ring", 3), member("ring", 0, 1), member("ring", 1, 1))]
+    told = changes(answer([node("n"), job, *made], subject, forks=50))
+    assert told
+    assert not any(each.startswith("create") for each in told)
+
+
+def test_the_annotation_is_named_from_which_a_webhook_makes_the_affinity():
+    annotation, template = (
+        "leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology",
+        {"spec": spec_of({"cpu": "1"})},
+    )
+    job = new_job("LeaderWorkerSet", "decode", leaderWorkerTemplate={"size": 1, "workerTemplate": template})
+    job["metadata"]["annotations"] = {annotation: "pool"}
+    term = {"labelSelector": {"matchLabels": {"subgroup": "a"}}, "topologyKey": "pool"}
+    pod = bare_pod(
+        "decode-0", 1, affinity={"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
+    )
+    pod["metadata"]["labels"] = {"leaderworkerset.sigs.k8s.io/worker-index": "0"}
+    told = answer([node("n"), job, owned(pod, job)], "LeaderWorkerSet/team/decode", forks=50)
+    (again,) = (each.change for each in told.would_help if each.kind == "resubmit")
+    assert f"without the annotation {annotation}" in again
+
+
+def test_a_flavor_without_a_topology_needs_one_and_no_selector():
+    *objects, job, _ = full_kueue_queue()
+    annotations = {"kueue.x-k8s.io/podset-preferred-topology": "rack"}
+    job["spec"]["template"]["metadata"] = {"annotations": annotations}
+    racks = thing("Topology", "racks", api=KUEUE_API, namespace="", spec={"levels": [{"nodeLabel": "rack"}]})
+    told = answer([racks, job, *objects], "Job/team/fit", forks=50)
+    assert told.findings[0].code == "queue.noFlavor"
+    assert [each.partition(",")[0] for each in changes(told)] == ["set topologyName of ResourceFlavor any"]
+
+
+@pytest.mark.parametrize(
+    ("schedules", "program"),
+    [
+        (None, "ganger run or ganger serve"),
+        (("default-scheduler",), "ganger schedule"),
+        (("ganger",), "kube-scheduler"),
+        ((), "kube-scheduler"),
+    ],
+)
+def test_the_default_scheduler_is_the_program_that_serves_that_name(schedules, program):
+    with case_of([node("n"), *waiting_job("train", 1)], "Job/team/train") as case:
+        state = case.state
+        state.observed = None if schedules is None else replace(state.observed, schedules=schedules)
+        assert scheduler_component(state, "default-scheduler").name == program
