@@ -252,7 +252,7 @@ class _RemedyTranslator:
         pods = [case.state.pods[key] for key in change.pods]
         jobs = [job for job in _distinct_owning_jobs(case, pods) if job.kind not in SCHEDULED_KINDS]
         if not jobs and (makers := case.cached(jobs_of_owning_pods)):
-            return replace(change, phrase=(change.phrase[0], " the Pods that ", makers[0], " creates"))
+            return change.reworded(change.action, (" the Pods that ", makers[0], " creates"), ())
         if not jobs:
             return replace(change, commands=kubectl_commands_for(case, change.edits))
         templates = by_count(len(jobs), " the template of ", " the templates of ")
@@ -263,7 +263,7 @@ class _RemedyTranslator:
             others.append((format_pod_names(bare),))
         if others:
             where = (" ", *join_first_few(others), ", and", *where)
-            step: Phrase = (", and create them all again",)
+            step: Phrase = (ForExisting(", and create them all again", is_about_pods=True),)
         elif len(jobs) > 1:
             step = (ForExisting(", and submit them again"),)
         else:
@@ -339,9 +339,10 @@ class _RemedyTranslator:
             how = f"without the annotation {facts.affinity_annotation}, which gives its Pods that affinity"
         else:
             find = f"find the webhook or policy that adds the {change.before} to the Pods of "
-            words = (find, ref, ", since its template has none")
+            words: Phrase = (find, ref, ", since its template has none")
             return Remedy(kind=Fix.FIX_TEMPLATE, phrase=words, subjects=(ref.subject,))
-        return Remedy(kind=Fix.RESUBMIT, phrase=("submit ", ref, f" again, {how}"), subjects=(ref.subject,))
+        words = ("submit ", ref, ForExisting(" again,"), f" {how}")
+        return Remedy(kind=Fix.RESUBMIT, phrase=words, subjects=(ref.subject,))
 
     def _find_runtime_class_with_selector(self, roles: Sequence[PodRole], rewrite: Rewrite) -> str | None:
         for spec in _template_specs(roles):

@@ -1,11 +1,14 @@
 """A remedy fits its cause, and is one that its reader can carry out."""
 
+import json
+
 import pytest
 from msgspec.structs import replace
 
 from ganger.why.checks.common.program_logs import scheduler_component
+from support.commands.cli_world import Ganger
 from support.objects.build import node
-from support.objects.job_objects import new_job, owned
+from support.objects.job_objects import batch_job, new_job, owned
 from support.objects.queued_jobs import KUEUE_API, full_kueue_queue
 from support.objects.small_jobs import running_job, waiting_job
 from support.objects.trees_of_jobs import REFUSED
@@ -136,3 +139,20 @@ def test_the_default_scheduler_is_the_program_that_serves_that_name(schedules, p
         state = case.state
         state.observed = None if schedules is None else replace(state.observed, schedules=schedules)
         assert scheduler_component(state, "default-scheduler").name == program
+
+
+def test_objects_that_were_only_given_to_whatif_are_not_created_again(tmp_path, capsys, monkeypatch):
+    leader = bare_pod("leader", 1, nodeSelector={"pool": "b"}, schedulingGroup={"podGroupName": "g"})
+    workers = batch_job("workers", template={"spec": leader["spec"]})
+    new = [gang("g", 2), workers, leader]
+    for each in new:
+        each.pop("status", None)
+        each["metadata"] = {"name": each["metadata"]["name"]}
+    for name, items in (("cluster", [node("n")]), ("new", new)):
+        (tmp_path / f"{name}.json").write_text(
+            json.dumps({"apiVersion": "v1", "kind": "List", "items": items})
+        )
+    asked = ("whatif", "-f", str(tmp_path / "new.json"), "--from", str(tmp_path / "cluster.json"))
+    told = " ".join(Ganger(capsys, monkeypatch)(*asked).out.split())
+    assert "remove the nodeSelector from Pod leader, and the template of Job workers" in told
+    assert " again" not in told

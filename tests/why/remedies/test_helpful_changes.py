@@ -403,7 +403,7 @@ CASES = [
         [
             (
                 "remove the required pod affinity from Pod a, and create it again, "
-                "and add a node with 16 nvidia.com/gpu"
+                "and add a node like n1, but with 16 nvidia.com/gpu"
             ),
             (
                 "remove the required pod affinity from Pod a, and create it again, "
