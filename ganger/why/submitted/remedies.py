@@ -68,6 +68,8 @@ def help_for_submitted_job(
         remedies += _further_changes_of_job(case.ref, anew.remedies, {each.kind for each in remedies})
         failures += tuple(each for each in anew.failures if each not in failures)
         created.update(fork_only_objects(case.job, before))
+        changed = (key for each in remedies for part in each.parts or (each,) for key in part.pods)
+        created.update(Ref.parse(f"Pod/{key}") for key in changed if key not in before.pods)  # of its gang
         remedies = [adapt_to_unsubmitted_job(each, created) for each in remedies]
         # Before a job is submitted, a change of its template does no harm.
         remedies.sort(
