@@ -55,6 +55,10 @@ class Ref(msgspec.Struct, frozen=True, order=True):
     def subject(self) -> str:
         return f"{self.kind}/{self.key}"
 
+    @property
+    def kind_and_name(self) -> str:
+        return f"{self.kind} {self.name}"
+
 
 class Private(msgspec.Struct, frozen=True):
     """Text shown only to readers who may see a certain object, with a fallback text for all others."""

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from ganger.domain.kube.phrase import Audience, Phrase, join_phrases, phrase
+from ganger.domain.kube.phrase import Audience, Phrase, Ref, join_phrases, phrase
 from ganger.interpreting.describing.figures import (
     Attempt,
     Capacity,
@@ -46,7 +46,7 @@ class RootCause(msgspec.Struct, frozen=True, kw_only=True):
     resource: str | None = None
     domain: str | None = None
     topology_key: str | None = None
-    absent: tuple[str, ...] = ()
+    absent: tuple[Ref, ...] = ()
     remarks: tuple[Phrase, ...] = ()
     """The facts that a count of room does not show, such as why some devices cannot be used."""
     has_other_rules: bool = False
@@ -166,14 +166,14 @@ class ClaimObstacle(NamedTuple):
 
     `text` is one sentence with the cause, and `more` has further facts.
     `objects` are the objects that these name. `resource` is lacking on the nodes that reach the volume.
-    `absent` are the objects that it needs and that do not exist, as in `DeviceClass gpu`.
+    `absent` are the objects that it needs and that do not exist.
     With `is_about_room`, it says only what a shortage says too, if there is a count.
     """
 
     text: str | Phrase
     objects: tuple[str, ...] = ()
     resource: str | None = None
-    absent: tuple[str, ...] = ()
+    absent: tuple[Ref, ...] = ()
     is_about_room: bool = False
     more: tuple[str, ...] = ()
 

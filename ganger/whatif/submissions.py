@@ -199,7 +199,7 @@ def _all_that_is_absent(findings: Iterable[Finding]) -> tuple[str, ...]:
     absent: list[str] = []
     for cause in causes:
         if cause.absent:
-            absent += cause.absent
+            absent += (each.kind_and_name for each in cause.absent)
         elif cause.code == Code.SCHEDULING_RESOURCE_ABSENT:
             absent.append(f"resource {cause.resource}")
         elif codes.isdisjoint(cause.repeats):

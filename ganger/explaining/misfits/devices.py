@@ -19,7 +19,7 @@ from ganger.domain.devices.resource_slices import PublishedDevice
 from ganger.domain.events import ShapeFinding
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.kube.phrase import RefList
+from ganger.domain.kube.phrase import Ref, RefList
 from ganger.domain.kube.wording import by_count, compress_names, count_noun, first_few
 from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.filter import run_filters
@@ -406,15 +406,16 @@ def missing_claim_obstacles(state: State, pod: Pod) -> Iterator[ClaimObstacle]:
     for entry in claimant.entries:
         if name := names.get(entry.name):
             if (claim := state.devices.claims.get(f"{pod.namespace}/{name}")) is None:
-                yield _missing_object_obstacle(f"ResourceClaim {name}", pod)
+                yield _missing_object_obstacle("ResourceClaim", name, pod)
             elif claim.deleting:
                 yield _obstacle_naming_claim(state, claim.key, "is being deleted")
         elif entry.name not in names and f"{pod.namespace}/{entry.template}" not in state.devices.templates:
-            yield _missing_object_obstacle(f"ResourceClaimTemplate {entry.template}", pod)
+            yield _missing_object_obstacle("ResourceClaimTemplate", entry.template or "", pod)
 
 
-def _missing_object_obstacle(name: str, pod: Pod) -> ClaimObstacle:
-    return ClaimObstacle(f"{name} does not exist in namespace {pod.namespace}", absent=(name,))
+def _missing_object_obstacle(kind: str, name: str, pod: Pod) -> ClaimObstacle:
+    text = f"{kind} {name} does not exist in namespace {pod.namespace}"
+    return ClaimObstacle(text, absent=(Ref(kind, pod.namespace, name),))
 
 
 def _unusable_claim_obstacles(state: State, pod: Pod) -> Iterator[ClaimObstacle]:
@@ -425,10 +426,12 @@ def _unusable_claim_obstacles(state: State, pod: Pod) -> Iterator[ClaimObstacle]
             continue
         for request in (one for alternatives in claim.spec.requests for one in alternatives):
             if request.device_class not in state.devices.classes:
-                absent = f"DeviceClass {request.device_class}"
+                absent = Ref("DeviceClass", "", request.device_class)
                 needs = f"ResourceClaim {name} (request {request.name}) names that DeviceClass"
                 subjects = (f"ResourceClaim/{claim.key}",)
-                yield ClaimObstacle(f"{absent} does not exist", subjects, absent=(absent,), more=(needs,))
+                yield ClaimObstacle(
+                    f"{absent.kind_and_name} does not exist", subjects, absent=(absent,), more=(needs,)
+                )
 
 
 def _obstacle_naming_claim(state: State, key: str, text: str) -> ClaimObstacle:

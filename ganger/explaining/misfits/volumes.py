@@ -373,9 +373,9 @@ def _explain_unusable_claims(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]
                 if use.ephemeral
                 else f"does not exist in namespace {pod.namespace}"
             )
-            name = f"PersistentVolumeClaim {key.partition('/')[2]}"
-            absent = () if use.ephemeral else (name,)
-            yield ClaimObstacle(f"{name} {missing}", (f"PersistentVolumeClaim/{key}",), absent=absent)
+            ref = Ref.parse(f"PersistentVolumeClaim/{key}")
+            absent = () if use.ephemeral else (ref,)
+            yield ClaimObstacle(f"{ref.kind_and_name} {missing}", (ref.subject,), absent=absent)
         elif claim.phase == "Lost" or (claim.is_bound and objects.volume_of(claim) is None):
             yield obstacle_naming_claim(claim, f"has lost its volume {claim.volume}")
         elif claim.deleting:
@@ -390,14 +390,16 @@ def _explain_unusable_claims(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]
 
 def _explain_unbound_claim(objects: VolumeObjects, claim: VolumeClaimFacts) -> ClaimObstacle:
     if claim.volume is None and claim.request.storage_class and objects.class_of(claim) is None:
-        absent = f"StorageClass {claim.request.storage_class}"
+        absent = Ref("StorageClass", "", claim.request.storage_class)
         effect = f"PersistentVolumeClaim {claim.name} names that StorageClass, so it is not bound"
         subjects = (_claim_subject(claim),)
-        return ClaimObstacle(f"{absent} does not exist", subjects, absent=(absent,), more=(effect,))
+        return ClaimObstacle(
+            f"{absent.kind_and_name} does not exist", subjects, absent=(absent,), more=(effect,)
+        )
     why, *more = _unbound_reasons(objects, claim)
     obstacle = obstacle_naming_claim(claim, f"is not bound because {why}")._replace(more=tuple(more))
     if claim.volume is not None and objects.volume_of(claim) is None:
-        return obstacle._replace(absent=(f"PersistentVolume {claim.volume}",))
+        return obstacle._replace(absent=(Ref("PersistentVolume", "", claim.volume),))
     return obstacle
 
 

@@ -53,7 +53,7 @@ class WhyNoneFits(NamedTuple):
     on_nodes: tuple[Phrase, ...] = ()
     resource: str | None = None
     objects: tuple[str, ...] = ()
-    absent: tuple[str, ...] = ()
+    absent: tuple[Ref, ...] = ()
     remarks: tuple[Phrase, ...] = ()
 
     @property

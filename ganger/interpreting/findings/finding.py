@@ -249,7 +249,7 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     `objects` are the objects that it concerns, besides those in the sentences. `said` quotes a Kubernetes
     component, and `agrees` is whether ganger finds the same cause; None if either cannot tell.
     `remedies` are alternatives. `not_judged` names what may decide, but was not read or is not modelled.
-    `absent` has the objects whose absence is the cause, as in `DeviceClass gpu`.
+    `absent` has the objects whose absence is the cause.
 
     `refusal` is set if the finding says why a scheduler refuses the Pods, or would refuse them.
     With `never`, a count has proved that the end of all other jobs is not enough. `is_unmodelled` means that
@@ -278,7 +278,7 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     agrees: bool | None = None
     remedies: tuple[Remedy, ...] = ()
     not_judged: tuple[str, ...] = ()
-    absent: tuple[str, ...] = ()
+    absent: tuple[Ref, ...] = ()
     resource: str | None = None
     results_from: tuple[str, ...] = ()
     ends_with: tuple[str, ...] = ()

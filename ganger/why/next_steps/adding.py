@@ -76,7 +76,7 @@ def _with_specific_steps(case: Case, finding: Finding) -> Finding:
     The advice on claims names only one claim. If several StorageClasses are missing, it is not added.
     """
     steps = _pod_slot_or_volume_steps(case, finding)
-    if steps and finding.absent and all(each.startswith("StorageClass ") for each in finding.absent):
+    if steps and finding.absent and all(each.kind == "StorageClass" for each in finding.absent):
         if len(finding.absent) > 1:
             return finding
         kept = tuple(each for each in finding.remedies if each.kind != Fix.CREATE_OBJECT or each.edits)

@@ -130,5 +130,5 @@ class MissingTemplateSourceCheck(Check):
                 summary=(ref, " does not exist" if is_known else " was not read"),
                 clauses=(("the job takes its Pod templates from that object",),),
                 remedies=(Remedy(kind=Fix.CREATE_OBJECT, phrase=advice, subjects=(ref.subject,)),) * is_known,
-                absent=(f"{ref.kind} {ref.name}",),
+                absent=(ref,),
             )

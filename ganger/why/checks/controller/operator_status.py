@@ -217,7 +217,7 @@ class SchedulingBlockedConditionCheck(Check):
             return replace(finding, status=Effect.UNKNOWN, summary=(workload, " was not read"))
         advice = ("create ", workload, f" with the template {joined.template}")
         create = Remedy(kind=Fix.CREATE_OBJECT, phrase=advice, subjects=(workload.subject,))
-        return replace(finding, remedies=(create,), absent=(f"{workload.kind} {workload.name}",))
+        return replace(finding, remedies=(create,), absent=(workload,))
 
 
 def _has_read_workloads(case: Case) -> bool:

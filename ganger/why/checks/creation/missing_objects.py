@@ -68,7 +68,7 @@ def _missing_account_objection(case: Case, name: str) -> Objection:
         subjects=(ref.subject,),
         commands=(kubectl("create", "serviceaccount", name, namespace=ref.namespace),),
     )
-    return Objection((ref, " does not exist"), (remedy,), name, absent=(f"{ref.kind} {name}",))
+    return Objection((ref, " does not exist"), (remedy,), name, absent=(ref,))
 
 
 class NamespaceTerminatingCheck(TemplateCheck):
@@ -135,4 +135,4 @@ def _missing_class_objection(case: Case, kind: str, field: str, name: str) -> Ob
     ref = Ref(kind, "", name)
     create = Remedy(kind=Fix.CREATE_OBJECT, phrase=("create ", ref), subjects=(ref.subject,))
     drop = resubmit_remedy(case, f"without {field}", lambda spec: spec.pop(field, None))
-    return Objection((ref, " does not exist"), (create, drop), name, absent=(f"{kind} {name}",))
+    return Objection((ref, " does not exist"), (create, drop), name, absent=(ref,))

@@ -36,7 +36,7 @@ class Objection(NamedTuple):
     cause: Phrase
     remedies: tuple[Remedy, ...] = ()
     name: str = ""
-    absent: tuple[str, ...] = ()
+    absent: tuple[Ref, ...] = ()
     details: tuple[Phrase, ...] = ()
     states_effect: bool = False
 

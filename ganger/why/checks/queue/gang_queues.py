@@ -133,12 +133,12 @@ class GangQueueCheck(Check):
             elif leaves:
                 remedy = (*remedy, ", or ", _choice_of_queues("use one of", leaves))
             finding = self.unusable_queue_finding((queue_ref(name), " does not exist"), remedy)
-            yield replace(finding, absent=(f"Queue {name}",))
+            yield replace(finding, absent=(queue_ref(name),))
         else:
             child = f"its Queue {gang.queue}" if len(chain) == 1 else f"Queue {chain[-1].name}"
             why = (queue_ref(name), f", the parent of {child}, does not exist")
             finding = self.unusable_queue_finding(why, ("create ", queue_ref(name)))
-            yield replace(finding, absent=(f"Queue {name}",))
+            yield replace(finding, absent=(queue_ref(name),))
 
     def unusable_queue_finding(self, why: Phrase, remedy: Phrase, *commands: Command) -> Finding:
         return Finding(

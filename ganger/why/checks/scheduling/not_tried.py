@@ -210,7 +210,8 @@ def _too_few_pods_facts(case: Case, unit: SchedulingUnit, stands: str) -> list[P
 
 def _missing_claim_finding(case: Case, unit: SchedulingUnit, gate: str) -> Finding:
     if absent := _absent_claims(case):
-        facts = [(f"{first_few(absent, 2)} {by_count(len(absent), 'was', 'were')} not found",)]
+        names = first_few([each.kind_and_name for each in absent], 2)
+        facts = [(f"{names} {by_count(len(absent), 'was', 'were')} not found",)]
         return replace(_not_tried_finding(unit, Code.SCHEDULING_MISSING_CLAIM, *facts), absent=absent)
     gated = sum(pod.key in case.state.claims.gates for pod in case.job.pending)
     summary = _claim_not_usable_summary(case, gated or len(unit.pods))
@@ -222,16 +223,15 @@ def _claim_not_usable_summary(case: Case, count: int) -> Phrase:
     return pods_summary_phrase(case, count, f"needs {claim}", f"need {claim}")
 
 
-def _absent_claims(case: Case) -> tuple[str, ...]:
+def _absent_claims(case: Case) -> tuple[Ref, ...]:
     obstacles = (each for pod in case.job.pending for each in missing_claim_obstacles(case.state, pod))
     return tuple(dict.fromkeys(name for each in obstacles for name in each.absent))
 
 
-def _absent_groups(unit: SchedulingUnit) -> tuple[str, ...]:
+def _absent_groups(unit: SchedulingUnit) -> tuple[Ref, ...]:
     keys = sorted({pod.group for pod in unit.pods if pod.group})
     chains = (unit.state.forest.ancestor_chain(POD_GROUP, key) for key in keys)
-    refs = (Ref.parse(chain.missing) for chain in chains if chain.missing)
-    return tuple(f"{ref.kind} {ref.name}" for ref in refs)
+    return tuple(Ref.parse(chain.missing) for chain in chains if chain.missing)
 
 
 def _lacks_only_pods_of_other_schedulers(unit: SchedulingUnit) -> bool:
@@ -255,13 +255,15 @@ def _missing_group_finding(unit: SchedulingUnit, stands: str) -> Finding:
         is_parent = cause is not None and cause.kind is CauseKind.MISSING_GROUP
         child = Ref.parse(cause.path[1]) if cause is not None and is_parent else None
         whose = f", the parent of {child.kind} {child.name}," if child else ""
-        finding = _not_tried_finding(unit, code, (f"{absent[0]}{whose} does not exist{unread}",))
+        finding = _not_tried_finding(
+            unit, code, (f"{absent[0].kind_and_name}{whose} does not exist{unread}",)
+        )
         return replace(finding, absent=absent)
     key, name = f"{unit.record.namespace}/{reference.name}", f"Workload {reference.name}"
     if key not in unit.state.other_objects.get(WORKLOAD.name, {}):
         clause = f"spec.workloadRef of its Pods names that Workload ({WORKLOAD_OF_PODS_VERSION})"
         finding = _not_tried_finding(unit, code, (f"{name} does not exist{unread}",), (clause,))
-        return replace(finding, absent=(name,))
+        return replace(finding, absent=(Ref.parse(f"Workload/{key}"),))
     summary = f"spec.workloadRef names the pod group {reference.pod_group}, which {name} does not have"
     cure = (
         f"correct workloadRef.podGroup, or recreate Workload {key} with the pod group {reference.pod_group}"

@@ -221,6 +221,5 @@ def create_missing_objects_remedies(cause: RootCause | None) -> tuple[Remedy, ..
     if cause is None or not cause.absent:
         return ()
     names = by_count(len(cause.absent), "that name", "these names")
-    return (
-        Remedy(kind=Fix.CREATE_OBJECT, phrase=(f"create {first_few(cause.absent)}, or correct {names}",)),
-    )
+    absent = first_few(each.kind_and_name for each in cause.absent)
+    return (Remedy(kind=Fix.CREATE_OBJECT, phrase=(f"create {absent}, or correct {names}",)),)

@@ -95,7 +95,7 @@ def _missing_priority_finding(queued: QueuedWorkload, name: str) -> Finding:
         [priority_class_remedy(queued, *each) for each in classes[:2]]
         or [Remedy(kind=Fix.CREATE_OBJECT, phrase=(f"create {WORKLOAD_PRIORITY_CLASS.kind.name} {name}",))],
     )
-    return replace(finding, absent=(f"{WORKLOAD_PRIORITY_CLASS.kind.name} {name}",))
+    return replace(finding, absent=(Ref(WORKLOAD_PRIORITY_CLASS.kind.name, "", name),))
 
 
 def _failed_precondition_finding(queued: QueuedWorkload, stop: QueueStop) -> Finding:
@@ -248,7 +248,7 @@ def _missing_object_finding(queued: QueuedWorkload, ref: Ref) -> Finding:
         )
     remedies = [*switch_queue_remedies(queued), create]
     finding = kueue_finding(queued, "queue.objectMissing", (ref, " does not exist"), clauses, remedies)
-    return replace(finding, absent=(f"{ref.kind} {ref.name}",))
+    return replace(finding, absent=(ref,))
 
 
 def _cannot_tell_finding(queued: QueuedWorkload, stop: QueueStop) -> Finding:
