@@ -180,7 +180,9 @@ def _admit_pod(
     after = created.blocked or case_in_fork(fork, ref)
     of_queues = unchecked_queue_clauses(after, pod, kueue.queue_name_of(pod), is_queued=False)
     doubt = created.doubt or next(of_queues, "")
-    return Submission(ref, findings, 1, doubt, assumed=assumed, blocked=created.blocked)
+    return Submission(
+        ref, findings, 1, doubt, assumed=assumed, blocked=created.blocked, has_passed_dry_run=has_passed
+    )
 
 
 def _joins_existing_group(fork: Fork, objects: CreatedObjects) -> bool:

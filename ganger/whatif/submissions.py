@@ -3,6 +3,7 @@
 A fork has no controller for jobs. The Pods of a job are made once, if no stage before scheduling stops it.
 """
 
+import dataclasses
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Any, Final, NamedTuple
@@ -44,7 +45,7 @@ from ganger.why.checks.submitted_job import (
     findings_once_placed,
     needs_change_or_is_unknown,
 )
-from ganger.why.doors.whatif import RULES_OF_GROUPS
+from ganger.why.doors.whatif import ADDED_TOLERATIONS, RULES_OF_GROUPS
 from ganger.why.submitted.pod_dry_run import AdmittedPods, PodDryRun, admit_pods_in_dry_run
 from ganger.why.submitted.unchecked import (
     adjust_for_extender,
@@ -96,6 +97,7 @@ class Submission(NamedTuple):
     blocked: Case | None = None
     dry_run: AdmittedPods = AdmittedPods(())
     created_pods: frozenset[str] = frozenset()
+    has_passed_dry_run: bool = False
 
     @classmethod
     def skipped(cls, ref: Ref) -> "Submission":
@@ -110,11 +112,9 @@ class Submission(NamedTuple):
         """Return the Case to diagnose: `blocked` if set, else from the fork; None for a refused Pod."""
         if self.blocked is not None:
             return self.blocked
-        return (
-            None
-            if self.ref.kind == POD.name and self.ref.key not in fork.state.pods
-            else case_in_fork(fork, self.ref)
-        )
+        if self.ref.kind == POD.name and self.ref.key not in fork.state.pods:
+            return None
+        return dataclasses.replace(case_in_fork(fork, self.ref), has_passed_dry_run=self.has_passed_dry_run)
 
     def _placement_result(self, fork: Fork, case: Case, complete: bool) -> tuple[bool, Sequence[Finding]]:
         """Return whether the Pods that the job needs have nodes, and the findings that still apply."""
@@ -127,6 +127,7 @@ class Submission(NamedTuple):
             if not (each.needs_change or each.code == Code.SCHEDULING_NODE_COMING)
             or each.code == Code.SCHEDULING_NO_SCHEDULER
         ]
+        lasting = [each for each in lasting if ADDED_TOLERATIONS not in each.not_judged]
         has_enough = len(placed) >= min(self.needed, case.job.needed or self.needed)
         if has_enough and not _has_unplaced_gang(case, placed):
             return True, [*lasting, *findings_once_placed(case)]
@@ -139,6 +140,7 @@ class Submission(NamedTuple):
             and each.stage in stages
             and each.code != Code.SCHEDULING_NO_SCHEDULER
         ]
+        late += (each for each in found if ADDED_TOLERATIONS in each.not_judged)
         if not late and any(each.code == Code.SCHEDULING_MINIMUM for each in self.findings):
             late = [each for each in found if each.leaves_placement_open]  # the other members came later
         return False, [*lasting, *late] if late else self.findings
@@ -305,6 +307,7 @@ def submit_job(
     if admitted.refusals:
         return submission._replace(findings=admitted.refusals, dry_run=admitted)
 
+    case = dataclasses.replace(case, has_passed_dry_run=admitted.has_verdict)
     controller = JobController(case.trial(), case.job, (queue.placings if queue else None) or {})
     created = check_created_objects(case, controller.create_objects(admitted.roles, needed, written))
     _append_to_fork(fork, case, created.events)
@@ -315,6 +318,7 @@ def submit_job(
         not_judged=_describe_doubts(case, written or {}, (created.doubt, admitted.doubt, *unchecked)),
         blocked=created.blocked,
         dry_run=admitted,
+        has_passed_dry_run=admitted.has_verdict,
         created_pods=frozenset(each.key for each in created.events if isinstance(each, PodAdded)),
     )
 

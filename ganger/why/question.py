@@ -24,6 +24,7 @@ from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Stage
 from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.trial.dry_run_scheduler import queue_entity_of
+from ganger.why.answer.cause_of_job import job_that_explains, with_cause_of_job
 from ganger.why.answer.concluding import conclusions_of
 from ganger.why.answer.conclusions import Conclusions, SchedulingStatus, build_explanation
 from ganger.why.answer.explanation import AppliedRules, Explanation
@@ -162,7 +163,7 @@ def _build_explanation(
 def findings_with_remedies(case: Case, budget: _Budget, *, all_pods: bool = False) -> RemedyResults:
     """Return the findings with their remedies. `all_pods`: see `with_remedies`."""
     found = with_remedies(
-        case, with_stalled_jobs_in_the_way(case, findings_of(case)), budget, all_pods=all_pods
+        case, with_stalled_jobs_in_the_way(case, case.cached(findings_of)), budget, all_pods=all_pods
     )
     findings = with_waiting_advice(case, with_outlook(case, found.findings))
     if budget is not None and not found.plugin_error:
@@ -172,7 +173,10 @@ def findings_with_remedies(case: Case, budget: _Budget, *, all_pods: bool = Fals
 
 def _run_checks(case: Case, budget: _Budget = None) -> Conclusions:
     case = case.with_foreign_pods_queued()
-    return conclusions_of(case, findings_with_remedies(case, budget))
+    if (job := job_that_explains(case)) is None:
+        return conclusions_of(case, findings_with_remedies(case, budget))
+    of_pod = conclusions_of(case, findings_with_remedies(case, None))
+    return with_cause_of_job(of_pod, job, conclusions_of(job, findings_with_remedies(job, budget)))
 
 
 def job_conclusions(case: Case, budget: _Budget) -> Conclusions:

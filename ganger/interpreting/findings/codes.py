@@ -42,6 +42,8 @@ class Trait(enum.Enum):
     """The job's pending Pods would do no work on a node."""
     MAY_NEED_EXTENDER = enum.auto()
     """No node offers what the Pods request, but a scheduler extender may provide it."""
+    NODE_IS_CHOSEN = enum.auto()
+    """A scheduler has found room for the Pods, and they are not bound yet."""
     NOT_LIFTED_BY_ROOM = enum.auto()
     """More room does not lift it, although a copy of the cluster would then start the job."""
     OF_AUTOSCALER = enum.auto()
@@ -210,7 +212,9 @@ class Code:
     SCHEDULING_VOLUMES: Final = _declare("scheduling.volumes", Trait.OF_CLAIMS)
     SCHEDULING_WOULD_NOT_BIND: Final = _declare("scheduling.wouldNotBind", Trait.NOT_LIFTED_BY_ROOM)
 
-    BINDING_WAITS_FOR_BINDER: Final = "binding.waitsForBinder"
+    BINDING_BINDER_FAILED: Final = _declare("binding.binderFailed", Trait.NODE_IS_CHOSEN)
+    BINDING_FAILED: Final = _declare("binding.failed", Trait.NODE_IS_CHOSEN)
+    BINDING_WAITS_FOR_BINDER: Final = _declare("binding.waitsForBinder", Trait.NODE_IS_CHOSEN)
 
     STARTUP_ATTACH_FAILED: Final = "startup.attachFailed"
     STARTUP_CRASHED: Final = _declare("startup.crashed", Trait.CRASH)

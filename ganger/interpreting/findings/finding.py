@@ -123,7 +123,7 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     except for `waitForRetry`: on a copy, a queue decides anew.
     The test sets `proved`, `remains` (what still blocks the job) and `evicts`. `then_waits` means that the
     remaining blockers clear when running jobs end. `rivals` are waiting jobs that could take the room first,
-    and `caveat` warns of them. `remaining_code` is the code of the finding that `remains`.
+    and `caveat` warns of them. `remaining` is the finding that `remains`.
 
     `before` and `after` are the old and new value, and `for_job` is a number of new nodes. `free_by` is the
     time, in microseconds, by which the jobs to wait for must have ended. `commands` are shell commands, which
@@ -165,7 +165,7 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     commands: tuple[Command, ...] = ()
     proved: bool = False
     remains: Phrase = ()
-    remaining_code: str | None = None
+    remaining: "Finding | None" = None
     evicts: tuple[str, ...] = ()
     loses: tuple[Loss, ...] = ()
     gains: tuple[str, ...] = ()
@@ -202,6 +202,10 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
         """Return a copy with another action, which keeps the clauses that were added to the phrase."""
         phrase = tuple(action if part == self.action else part for part in self.phrase)
         return msgspec.structs.replace(self, phrase=phrase, action=action)
+
+    @property
+    def remaining_code(self) -> str | None:
+        return None if self.remaining is None else self.remaining.code
 
     @property
     def leaves_job_blocked(self) -> bool:
@@ -299,6 +303,8 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     """Whether this answer of an autoscaler leaves the advice to add nodes by hand."""
     unread_kinds: tuple[str, ...] = ()
     """The kinds of a finding that `is_about_unread`."""
+    affected_pods: int = 0
+    """How many Pods have this fault, if each Pod was looked at."""
     endless: EndlessJobs | None = None
     """The jobs without an owner that make this cause last."""
 

@@ -14,6 +14,7 @@ from ganger.interpreting.findings.codes import Code, Trait, codes_with
 from ganger.interpreting.findings.finding import Finding, Stage
 from ganger.interpreting.quota.answers import Admission
 from ganger.why.answer.conclusions import Conclusions, SchedulingStatus, VerdictComparison
+from ganger.why.answer.next_cause import with_next_cause
 from ganger.why.answer.outlook import lasting_cause_first, with_figures_of_headlines
 from ganger.why.answer.present_wait import present_wait_of
 from ganger.why.answer.shown_stops import conclude_from_stops
@@ -44,7 +45,7 @@ def conclusions_of(case: Case, remedied: RemedyResults) -> Conclusions:
     return Conclusions(
         analysis=analysis,
         status=status,
-        findings=shown,
+        findings=with_next_cause(shown, remedied.remedies),
         warnings=case.cached(warnings_after_start if started else current_warnings) if case.level else (),
         remedies=remedied.remedies
         or (with_reported[0].remedies if with_reported[:1] != list(findings[:1]) else ()),

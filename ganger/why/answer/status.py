@@ -50,6 +50,10 @@ def status_of(case: Case, analysis: Analysis, findings: Sequence[Finding]) -> Sc
         if chosen := first_finding_with_code(findings, Code.BINDING_WAITS_FOR_BINDER):
             verdict = VerdictKind.WAITING_ON_BINDING
             status = replace(status, verdict=verdict, summary=chosen.summary, scheduler=None)
+        elif chosen := _chosen_node_despite_dry_run(unit, findings):
+            status = replace(
+                status, verdict=VerdictKind.WAITING_ON_BINDING, summary=chosen.summary, cause=None
+            )
         if over := first_finding_with_code(findings, *codes_with(Trait.OF_GANG_QUEUE)):
             path = (unit.record.subject,)
             status = replace(status, cause=RootCause(kind=CauseKind.QUOTA, path=path, clauses=over.facts))
@@ -57,6 +61,13 @@ def status_of(case: Case, analysis: Analysis, findings: Sequence[Finding]) -> Sc
         status = replace(status, quorum=None)  # its members cannot be counted
     status = _with_shortage_as_cause(status, findings)
     return status if unit is None or unit.is_scheduled_by_ganger else _with_past_preemption_note(unit, status)
+
+
+def _chosen_node_despite_dry_run(unit: SchedulingUnit, findings: Sequence[Finding]) -> Finding | None:
+    """Return the failed binding of Pods for which only ganger finds no room."""
+    if unit.scheduling_state is not SchedulingState.REFUSED or unit.reported.refusal is not None:
+        return None
+    return first_finding_with_code(findings, *codes_with(Trait.NODE_IS_CHOSEN))
 
 
 def _with_shortage_as_cause(status: SchedulingStatus, findings: Sequence[Finding]) -> SchedulingStatus:

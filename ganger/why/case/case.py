@@ -60,6 +60,8 @@ class Case:
     """Whether one more Pod is enough for a job whose Pods are not known to need each other."""
     has_run_before: bool = False
     """Set for a next run: its scheduler exists, and its unmodelled rules have let the last run start."""
+    has_passed_dry_run: bool = False
+    """Set if the real API server has completed the new Pods of a submitted job, so it adds nothing more."""
 
     @cached_property
     def job(self) -> JobView:
@@ -67,6 +69,13 @@ class Case:
         if self.tests_next_pod and job.pods_need_each_other is None and job.needed:
             return job._replace(needed=min(job.needed, len(job.bound) + 1))
         return job
+
+    @cached_property
+    def gangs(self) -> tuple[Group, ...]:
+        """The root groups that decide about the job. A Pod that is asked about shares the fate of its own."""
+        if self.ref.kind != POD.name:
+            return self.job.groups
+        return tuple(filter(None, (root_group_of(self.state, pod) for pod in self.job.pods)))
 
     @cached_property
     def stops(self) -> JobStops:
@@ -186,6 +195,7 @@ class Case:
                 original=original,
                 tests_next_pod=False,
                 has_run_before=False,
+                has_passed_dry_run=False,
             )
 
         return self.cached_for_all_jobs(other_case, (Case.for_other_job, ref))
@@ -228,6 +238,7 @@ class Case:
             self.original or self,
             tests_next_pod=self.tests_next_pod,
             has_run_before=self.has_run_before,
+            has_passed_dry_run=self.has_passed_dry_run,
         )
 
     def after_edits(self, edits: Sequence[Edit]) -> "Case | None":

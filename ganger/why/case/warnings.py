@@ -212,7 +212,7 @@ def _is_earlier_refusal(event: Quoted, workload: Mapping[str, Any]) -> bool:
 
 
 def _all_groups_of_job(case: Case) -> list[Group]:
-    trees = [case.state.forest.tree(root) for root in case.job.groups]
+    trees = [case.state.forest.tree(root) for root in case.gangs]
     for tree in trees:  # it grows while it is read
         trees += tree.children
     return [tree.group for tree in trees]

@@ -32,7 +32,9 @@ from ganger.interpreting.workloads.read_scope import (
 )
 from ganger.why.case.case import Case
 from ganger.why.case.succeeded_group import has_succeeded_earlier
+from ganger.why.checks.binding.chosen_nodes import has_chosen_node, without_guesses_about_room
 from ganger.why.checks.check import Check
+from ganger.why.checks.doubtful_taints import may_lack_added_toleration, with_taints_in_doubt
 from ganger.why.checks.forbidden_commands import without_forbidden_commands
 from ganger.why.checks.outdated_pods import with_outdated_pods_remedy
 from ganger.why.checks.queue.gang_queue_verdicts import passes_gang_queue_after_change
@@ -223,9 +225,19 @@ _STEPS: Final = (
         _is_scheduling_futile,
     ),
     _Step(
+        lambda run, findings: without_guesses_about_room(run.case, findings),
+        "A scheduler that has chosen a node has found room.",
+        has_chosen_node,
+    ),
+    _Step(
         _heed_autoscaler,
         "A lack of nodes means something else if an autoscaler adds nodes, or refuses to.",
         lambda case, _: case.state.observed is not None,
+    ),
+    _Step(
+        lambda run, findings: with_taints_in_doubt(run.case, findings, findings_of),
+        "The API server may add the toleration for a GPU's taint to Pods that do not exist yet.",
+        may_lack_added_toleration,
     ),
     _Step(
         lambda run, findings: list(with_outdated_pods_remedy(run.case, findings)),

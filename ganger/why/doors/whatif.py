@@ -7,9 +7,11 @@ from ganger.why.checks.awaited.ending_jobs import pod_will_end
 from ganger.why.checks.awaited.stalled_jobs import job_exists
 from ganger.why.checks.common.outages import outage_of
 from ganger.why.checks.common.program_logs import KUEUE
+from ganger.why.checks.doubtful_taints import ADDED_TOLERATIONS
 from ganger.why.next_runs.cron_jobs import active_cron_jobs
 
 __all__ = [
+    "ADDED_TOLERATIONS",
     "RULES_OF_GROUPS",
     "active_cron_jobs",
     "describe_kueue_outage",

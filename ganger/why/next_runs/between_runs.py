@@ -109,7 +109,7 @@ def _with_blocked_run_below(concluded: Conclusions, tested: TestedRun, found: Re
 
 
 def _as_not_enough(remedy: Remedy, cause: Finding) -> Remedy:
-    return structs.replace(remedy, proved=False, remains=cause.summary, remaining_code=cause.code)
+    return structs.replace(remedy, proved=False, remains=cause.summary, remaining=cause)
 
 
 def _for_next_run(remedy: Remedy) -> Remedy:

@@ -24,7 +24,7 @@ def with_reactivation(case: Case, findings: Sequence[Finding], tested: Remedy) -
         edits=(*tested.edits, *activation.edits),
         commands=(*tested.commands, *activation.commands) if tested.commands else (),
         remains=(),
-        remaining_code=None,
+        remaining=None,
     )
 
 

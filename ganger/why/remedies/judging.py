@@ -85,7 +85,7 @@ def verify_against_other_stages(case: Case, findings: Sequence[Finding], remedy:
     needs_checks |= has_scheduler_rules(case)
     after = case.after_edits(remedy.edits) if needs_checks else None
     if after is None:
-        return replace(with_test_result(remedy, others), remains=(), remaining_code=None)
+        return replace(with_test_result(remedy, others), remains=(), remaining=None)
     left = remaining_findings(after, findings, case)
     if remedy.evicts:  # no check waits for the victims to end, but their room is no cure for a shared disk
         left = [
@@ -130,8 +130,8 @@ def with_test_result(remedy: Remedy, left: Sequence[Finding]) -> Remedy:
     proved = not (blocking or any(each.leaves_placement_open for each in left))
     blocker = next((each for each in blocking if each.stage is not Stage.STARTUP), None)
     if blocker is None:
-        return replace(remedy, proved=proved, remains=(), remaining_code=None)
-    return replace(remedy, proved=proved, remains=blocker.summary, remaining_code=blocker.code)
+        return replace(remedy, proved=proved, remains=(), remaining=None)
+    return replace(remedy, proved=proved, remains=blocker.summary, remaining=blocker)
 
 
 def _unprove_if_needs_recovery(remedy: Remedy, case: Case, after: Case) -> Remedy:

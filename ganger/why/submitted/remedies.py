@@ -18,6 +18,7 @@ from ganger.interpreting.findings.finding import Finding, Outlook, Remedy
 from ganger.interpreting.findings.remedy_kinds import Fix, RemedyKind
 from ganger.interpreting.findings.shown import ShownFinding, render_finding
 from ganger.why.answer.explanation import HelpfulChange
+from ganger.why.answer.next_cause import next_cause_of
 from ganger.why.answer.outlook import lasting_cause_first
 from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.case.case import Case
@@ -75,9 +76,12 @@ def help_for_submitted_job(
         remedies.sort(
             key=lambda each: (each.is_detail, each.kind != Fix.SCALE_UP, each.kind not in _TEMPLATE_KINDS)
         )
-    shown = filter(None, (commands_to_manifest_edits(each, {*applied, *created}) for each in remedies))
+    shown = list(filter(None, (commands_to_manifest_edits(each, {*applied, *created}) for each in remedies)))
+    findings = _findings_as_in_why(job, known, case, search.findings) if search.findings else known
+    if met := next_cause_of(search.findings, shown):
+        findings = (*findings, render_finding(met, Audience(job.namespace)))
     return SubmissionHelp(
-        findings=_findings_as_in_why(job, known, case, search.findings) if search.findings else known,
+        findings=findings,
         outlook=prospect_of(case, search.findings).outlook if search.findings else UNSET,
         remedies=render_remedies(shown, Audience(job.namespace)),
         is_cut_off=bool(search.not_tried),

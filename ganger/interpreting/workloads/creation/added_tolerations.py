@@ -3,6 +3,7 @@
 Source: Kubernetes, the admission plugin ExtendedResourceToleration. No API says whether it is enabled, but
 Pods show it: one has the plugin's toleration although the template of its job lacks it, and no Pod since
 then is without it. Users write the same toleration by hand, so a Pod whose job was not read shows nothing.
+Else, if a Pod lacks the toleration, the plugin is off. Without either sign, that is unknown.
 """
 
 from collections import defaultdict
@@ -11,6 +12,7 @@ from functools import partial
 from typing import Any, Final
 
 from ganger.domain.kube.job_indexes import JOB_NAME
+from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.taints import Taint, Toleration, is_taint_tolerated, parse_toleration
 from ganger.domain.objects import Pod
 from ganger.domain.state.read_objects import ReadObject
@@ -46,6 +48,28 @@ def describe_added_tolerations(state: State, spec: Mapping[str, Any]) -> tuple[s
     )
 
 
+def has_resource_taints(state: State) -> bool:
+    """Whether a node has a taint for which the plugin could add a toleration."""
+    return any(_is_plugin_resource(key) for key in _no_schedule_taints(state))
+
+
+def untolerated_resource_taints(state: State, shape: PodShape) -> list[Taint]:
+    """Return the taints that a Pod would tolerate only with the plugin."""
+    resources = (name for name, _ in shape.requests if _is_plugin_resource(name))
+    taints = (taint for name in resources for taint in _no_schedule_taints(state).get(name, ()))
+    return sorted(each for each in taints if not is_taint_tolerated(each, shape.tolerations))
+
+
+def adds_toleration(state: State, resource: str, *, until: int) -> bool | None:
+    """Whether the plugin is on, by the Pods that arrived up to the position `until`; None if unknown."""
+    judge = partial(_judge_plugin, state, resource, until)
+    return state.cached((__name__, resource), (state.position, until), judge)
+
+
+def _is_plugin_resource(name: str) -> bool:
+    return "/" in name and is_extended_resource(name)
+
+
 def _toleration_for(resource: str) -> dict[str, str]:
     return {"key": resource, "operator": "Exists", "effect": _EFFECT}
 
@@ -57,8 +81,7 @@ def _auto_tolerated_resources(state: State, spec: Mapping[str, Any]) -> list[str
         is_needed = any(
             not is_taint_tolerated(taint, own) for taint in _no_schedule_taints(state).get(resource, ())
         )
-        shown = partial(_cluster_adds_toleration, state, resource)
-        if is_needed and state.cached((__name__, resource), state.position, shown):
+        if is_needed and adds_toleration(state, resource, until=state.position):
             resources.append(resource)
     return resources
 
@@ -70,7 +93,7 @@ def _requested_extended_resources(spec: Mapping[str, Any]) -> set[str]:
         for side in SIDES
         for name in declared_requests_or_limits(each, side)
     )
-    return {name for name in names if "/" in name and is_extended_resource(name)}
+    return set(filter(_is_plugin_resource, names))
 
 
 def _tolerations_in(spec: Mapping[str, Any]) -> list[Toleration]:
@@ -90,12 +113,11 @@ def _no_schedule_taints(state: State) -> Mapping[str, set[Taint]]:
     return found
 
 
-def _cluster_adds_toleration(state: State, resource: str) -> bool:
-    """Whether existing Pods show that ExtendedResourceToleration is active for this resource."""
+def _judge_plugin(state: State, resource: str, until: int) -> bool | None:
     added = parse_toleration(_toleration_for(resource))
     having, last_without = [], -1
     for pod in list(state.pods.values()):
-        if pod.spec.extended and any(each.resource == resource for each in pod.spec.extended):
+        if pod.arrival <= until and any(each.resource == resource for each in pod.spec.extended or ()):
             if added in pod.spec.shape.tolerations:
                 having.append(pod)
             else:
@@ -113,7 +135,7 @@ def _cluster_adds_toleration(state: State, resource: str) -> bool:
         tried.add(found[1].arrival)
         if len(tried) == _MAX_JOBS:
             break
-    return False
+    return False if last_without >= 0 else None
 
 
 def _guess_job_by_name(

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from ganger.domain.objects import Pod
 from ganger.domain.state.conditions import was_binding_refused
+from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Quoted, Remedy
 from ganger.interpreting.workloads.reporters.binder import parse_bind_failure
 from ganger.why.case.case import Case
@@ -43,7 +44,7 @@ class FailedBindingCheck(Check):
     member leaves its whole gang unbound.
     """
 
-    codes = ("binding.failed",)
+    codes = (Code.BINDING_FAILED,)
 
     def run(self, case: Case) -> Iterable[Finding]:
         faults = (

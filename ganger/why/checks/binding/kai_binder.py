@@ -19,6 +19,7 @@ from ganger.interpreting.findings.commands import kubectl, kubectl_on_object
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Quoted, Remedy
 from ganger.interpreting.workloads.jobs.operators import OperatorSignature
 from ganger.interpreting.workloads.read_kinds.gang_queues import BIND_REQUEST, KAI_LAST_START, KAI_POD_GROUP
+from ganger.interpreting.workloads.read_kinds.pod_status import stored_failed_conditions
 from ganger.interpreting.workloads.reporters.binder import parse_bind_failure
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
@@ -48,7 +49,7 @@ class UnboundByKaiBinderCheck(Check):
       minute, or if the binder does not run, the status becomes `blocks`.
     """
 
-    codes = ("binding.binderFailed", Code.BINDING_WAITS_FOR_BINDER)
+    codes = (Code.BINDING_BINDER_FAILED, Code.BINDING_WAITS_FOR_BINDER)
 
     def run(self, case: Case) -> list[Finding]:
         return case.cached(_binder_findings)
@@ -75,7 +76,8 @@ def _find_binder_fault(case: Case, pod: Pod, started: int) -> PodFault | None:
         request = None  # it is left over from an earlier Pod of this name
     requested_at = _bind_request_creation_time(request) if request else 0
     status = request.get("status", {}) if request else {}
-    error = next((each for each in events if each.reason == "BindingError"), None)
+    conditions = (replace(each.said, by="binder") for each in stored_failed_conditions(case.state, pod))
+    error = next((each for each in (*events, *conditions) if each.reason == "BindingError"), None)
     if error is None and status.get("phase") == "Failed":
         message = status.get("reason", "")
         error = Quoted(
@@ -159,7 +161,7 @@ def _diagnose_reservation_pod(case: Case, pod: Ref) -> tuple[Phrase, Remedy]:
 
 def kai_pod_groups(case: Case) -> list[dict[str, Any]]:
     """Return the stored manifests of the job's KAI PodGroups."""
-    found = ((group, case.get(KAI_POD_GROUP, group.name)) for group in case.job.groups if group.foreign)
+    found = ((group, case.get(KAI_POD_GROUP, group.name)) for group in case.gangs if group.foreign)
     return [gang for group, gang in found if gang is not None and gang["metadata"]["uid"] == group.uid]
 
 

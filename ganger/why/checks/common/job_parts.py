@@ -123,7 +123,7 @@ def is_suspended_by_queue(case: Case, part: JobPart) -> bool:
         return False
     if local_queue_name(part, case.job.parts[0]):
         return True
-    manifests = case.manifests_at([group.manifest for group in case.job.groups if group.foreign]).values()
+    manifests = case.manifests_at([group.manifest for group in case.gangs if group.foreign]).values()
     return any(each["metadata"]["annotations"][SYSTEM_ANNOTATION] == "Kueue" for each in manifests)
 
 

@@ -4,6 +4,7 @@ import re
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
+import msgspec
 from msgspec.structs import replace
 
 from ganger.domain.kube.phrase import Phrase, Private, Ref
@@ -12,6 +13,7 @@ from ganger.domain.objects import Pod
 from ganger.interpreting.findings.commands import Command, kubectl, kubectl_logs, kubectl_on_object
 from ganger.interpreting.findings.finding import Finding, Fix, Remedy
 from ganger.interpreting.redaction.pseudonyms import is_like_pseudonym
+from ganger.interpreting.workloads.jobs.manifests import ManifestSection
 from ganger.interpreting.workloads.jobs.operators import OperatorSignature, looks_like_operator
 from ganger.interpreting.workloads.jobs.reader import JobPart
 from ganger.why.case.case import Case
@@ -83,8 +85,23 @@ def kubectl_logs_command(pod: Ref) -> Command:
 
 def is_untouched_by_controller(case: Case) -> bool:
     """Whether the job has no status, and nothing was created for it."""
+    return has_no_status(case.job.parts[0]) and not owns_objects(case)
+
+
+def owns_objects(case: Case) -> bool:
+    """Whether any object was created for the job, which shows that a controller has handled it."""
     job = case.job
-    return has_no_status(job.parts[0]) and not (job.pods or job.groups or job.parts[1:])
+    if job.pods or job.groups or job.parts[1:]:
+        return True
+    return job.parts[0].uid in case.cached_for_all_jobs(_owner_uids)
+
+
+def _owner_uids(case: Case) -> set[str]:
+    """Return the uids of the owners of all objects but Pods and groups."""
+    tables = (*case.state.read_objects.values(), *case.state.other_objects.values())
+    bodies = (each.body for table in tables for each in table.values() if b'"ownerReferences"' in each.body)
+    owners = (ManifestSection(msgspec.json.decode(each)).at("metadata") for each in bodies)
+    return {each.text("uid") for metadata in owners for each in metadata.items_of("ownerReferences")} - {""}
 
 
 def has_no_status(part: JobPart) -> bool:
@@ -136,18 +153,22 @@ def _diagnose_absent_operator(case: Case, operator: OperatorSignature) -> _Diagn
         return _Diagnosis([(f"{_CANNOT_TELL} because the names seem to be redacted",)])
     if not were_all_pods_read(case):
         return _Diagnosis([(f"{_CANNOT_TELL} because not all Pods were read",)])
-    name = top.reader.controller
-    if top.reader.operator_signature(top.manifest) is None:
-        name = f"the operator of {top.ref.kind}"
-        cause, clause = f"{name} may not be installed", f"no Pod is named like an operator of {top.ref.kind}"
+    is_known = top.reader.operator_signature(top.manifest) is not None
+    name = top.reader.controller if is_known else f"the operator of {top.ref.kind}"
+    clause = f"no Pod is named like {name if is_known else f'an operator of {top.ref.kind}'}"
+    elsewhere = "read its log if it runs under another name or outside the cluster"
+    if is_untouched_by_controller(case):
+        cause = f"{name} {'does not seem to' if is_known else 'may not'} be installed"
+        step = f"install {name}, or {elsewhere}"
+    elif is_known:
+        cause, step = f"{name} does not seem to be running", f"start {name}, or {elsewhere}"
     else:
-        state = "installed" if has_no_status(top) else "running"
-        cause, clause = f"{name} does not seem to be {state}", f"no Pod is named like {name}"
-    step = f"install {name}, or read its log if it runs under another name or outside the cluster"
-    install = Remedy(
+        cause, step = "", f"find {name}, and read its log"
+        clause = f"a controller has handled it, although {clause}"
+    remedy = Remedy(
         kind=Fix.CHECK_CONTROLLER, phrase=(step,), commands=(kubectl("get", "deployments", "-A"),)
     )
-    return _Diagnosis([(clause,)], [install], (cause,))
+    return _Diagnosis([(clause,)], [remedy], (cause,) if cause else ())
 
 
 def _diagnose_installed_operator(
@@ -173,7 +194,7 @@ def _diagnose_installed_operator(
             [widen, *diagnosis.remedies],
             (f"its operator does not seem to watch namespace {place}",),
         )
-    was_seen = bool(case.job.pods) or "status" in (case.job.parts[0].manifest or {})
+    was_seen = owns_objects(case) or "status" in (case.job.parts[0].manifest or {})
     if was_seen or not any(is_pod_running(case, pod) for pod in installation.pods):
         return diagnosis
     if installation.watched is None:

@@ -81,6 +81,7 @@ def findings_from_pod_faults(case: Case, faults: Iterable[tuple[Pod, PodFault]])
             summary=describe_cause(case, fault.cause, pods),
             clauses=(*fault.clauses, affected) if affected else fault.clauses,
             objects=tuple(Ref.parse(pod.subject) for pod in pods[:3]),
+            affected_pods=len(pods),
             said=fault.said,
             remedies=fault.remedies,
         )

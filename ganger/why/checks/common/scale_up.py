@@ -113,7 +113,7 @@ def autoscaler_for_job(case: Case) -> str:
 
 def _other_members_without_room(case: Case) -> list[Pod]:
     """Return the Pods of other jobs that the job's gang needs, and that fit on no node."""
-    if not case.job.groups or (unit := case.unit) is None or unit.group is None:
+    if not case.gangs or (unit := case.unit) is None or unit.group is None:
         return []
     own = {pod.key for pod in case.job.pods}
     if len(own) >= unit.group.min_count:

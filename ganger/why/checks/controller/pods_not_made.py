@@ -35,6 +35,7 @@ from ganger.why.checks.common.operators import (
     is_untouched_by_controller,
     kubectl_logs_command,
     lacks_operator,
+    owns_objects,
     with_operator_diagnosis,
 )
 from ganger.why.checks.common.program_logs import (
@@ -317,7 +318,9 @@ class GenericJobWithoutPodsCheck(Check):
             finding = Finding(
                 code=Code.CONTROLLER_NO_STATUS,
                 status=Effect.BLOCKS,
-                summary=("no controller has given it a status or a Pod",),
+                summary=("its controller has created other objects for it, but no Pod",)
+                if owns_objects(case)
+                else ("no controller has given it a status or a Pod",),
                 remedies=(
                     kubectl_describe_remedy(
                         top, f"check that {controller} is running and watches namespace {place}"

@@ -171,7 +171,7 @@ def _move_to_pool_edits(case: Case, pool: str, queue: str) -> Iterator[Edit]:
         manifest["metadata"]["labels"] = (others | {NODE_POOL: pool}) if pool else others
         manifest.setdefault("spec", {})["queue"] = queue
 
-    for group in case.job.groups:
+    for group in case.gangs:
         for kind, source in source_objects_of(case.state, group):
             if kind == KAI_POD_GROUP.name:
                 yield ChangeObject(kind, source.key, move)

@@ -43,7 +43,7 @@ class MinResourcesCheck(Check):
 
 def _gangs_with_min_resources(case: Case) -> list[Group]:
     manifests = case.trial() if case.shared is None else case.shared.log
-    groups = {group.key: group for group in (*case.job.groups, *_gangs_of_missing_pods(case))}
+    groups = {group.key: group for group in (*case.gangs, *_gangs_of_missing_pods(case))}
     return [group for group in groups.values() if min_resources_of(manifests, group)]
 
 

@@ -278,7 +278,7 @@ def _is_scheduler_active(case: Case, name: str, unplaced: UnplacedPods) -> bool:
     if is_blocked_by_gang_queue(case) or waits_for_kai_binder(case):
         return True
     # Some systems answer in the group of a gang alone. A plan or a copy does not have these answers.
-    if any(group.foreign or group.condition for group in job.groups) and (
+    if any(group.foreign or group.condition for group in case.gangs) and (
         unplaced.is_ahead or case.forked_at is not None or case.refusal is not None
     ):
         return True
