@@ -8,7 +8,7 @@ from ganger.interpreting.findings.finding import Effect, Finding, Remedy
 
 def next_cause_of(findings: Sequence[Finding], remedies: Sequence[Remedy]) -> Finding | None:
     """Return what the test of the first remedy has met, unless that is one of `findings`."""
-    met = remedies[0].remaining if remedies else None
+    met = remedies[0].remaining if remedies and remedies[0].remains else None
     if met is None or any(
         _is_same_cause(met, each) for each in findings if each.status is not Effect.CLEARED
     ):
