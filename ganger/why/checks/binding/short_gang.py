@@ -7,6 +7,7 @@ from ganger.domain.kube.times import LATEST, rfc3339
 from ganger.domain.kube.wording import by_count, count_noun
 from ganger.domain.objects import POD_GROUP, Group
 from ganger.domain.scheduling.gpu.release import short_gangs_with_release_time
+from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Stage
 from ganger.why.case.absent_members import Shortfall, gang_shortfall
 from ganger.why.case.case import Case
@@ -49,7 +50,7 @@ class GangBelowMinimumCheck(Check):
             remedies=untested_remedy(
                 Fix.DELETE_MEMBERS, "to free the nodes meanwhile, suspend or delete the job"
             ),
-            results_from=("binding.failed",),
+            results_from=(Code.BINDING_FAILED,),
         )
 
 

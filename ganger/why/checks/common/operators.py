@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Sequence
+from itertools import chain
 from typing import Final, NamedTuple
 
 import msgspec
@@ -98,8 +99,9 @@ def owns_objects(case: Case) -> bool:
 
 def _owner_uids(case: Case) -> set[str]:
     """Return the uids of the owners of all objects but Pods and groups."""
-    tables = (*case.state.read_objects.values(), *case.state.other_objects.values())
-    bodies = (each.body for table in tables for each in table.values() if b'"ownerReferences"' in each.body)
+    read = (each.body for table in case.state.read_objects.values() for each in table.values())
+    stored = (each.body for table in case.state.other_objects.values() for each in table.values())
+    bodies = (each for each in chain(read, stored) if b'"ownerReferences"' in each)
     owners = (ManifestSection(msgspec.json.decode(each)).at("metadata") for each in bodies)
     return {each.text("uid") for metadata in owners for each in metadata.items_of("ownerReferences")} - {""}
 

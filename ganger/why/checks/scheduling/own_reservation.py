@@ -265,6 +265,6 @@ def _reservation_finding(code: str, summary: str | Phrase, *clauses: Phrase) -> 
         status=Effect.WAITS,
         summary=phrase(summary),
         clauses=clauses,
-        results_from=("binding.failed", "binding.short"),
+        results_from=(Code.BINDING_FAILED, "binding.short"),
         topic=Topic.NOTE if code == Code.SCHEDULING_ROOM_KEPT else None,
     )
