@@ -301,12 +301,12 @@ def with_ended() -> MemoryLog:
     [
         pytest.param(
             with_foreign,
-            "2 of 4 members exist; 2 Pods (v-0, v-1) use the scheduler volcano and do not count",
+            "2 of 4 members count; 2 Pods (v-0, v-1) use the scheduler volcano and do not count",
             id="another scheduler's",
         ),
         pytest.param(
             with_ended,
-            "1 of 2 members exist; Pod g-0 has finished and does not count",
+            "1 of 2 members count; Pod g-0 has finished and does not count",
             id="one that has ended",
         ),
     ],
