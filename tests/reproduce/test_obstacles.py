@@ -194,7 +194,7 @@ def preemption(size, **metadata):
 
 def test_a_victim_keeps_the_time_of_its_eviction(ganger):
     reproduced(ganger, "podgroup/g", "-f", preemption(1))
-    times = "evicted at 2020-01-01T10:00:00Z, grace period until 2020-01-01T10:00:30Z"
+    times = "terminating since 2020-01-01T10:00:00Z, grace period until 2020-01-01T10:00:30Z"
     assert times in why(ganger, "podgroup/g", "-f", "small.json")
 
 
