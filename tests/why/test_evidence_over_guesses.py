@@ -107,6 +107,8 @@ def test_chosen_node_rules_out_a_lack_of_room_for_the_job_and_its_pods():
     name = next(each["metadata"]["name"] for each in objects if each["kind"] == "BindRequest")
     for told in (answer(objects, "Job/default/train"), answer_about_pod(objects, f"default/{name}")):
         assert [code for code, _ in codes(told) if "notRead" not in code] == ["binding.waitsForBinder"]
+        assert (told.quorum.placeable, told.proof, list(told.shapes)) == (None, None, [])
+        assert "not fit" not in told.note
 
 
 def test_member_of_a_short_gang_gets_the_cause_of_its_job():

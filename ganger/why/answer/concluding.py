@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from msgspec import UNSET
+from msgspec import UNSET, structs
 
 from ganger.advising.not_judged import QUOTA
 from ganger.domain.kube.times import rfc3339_micro
@@ -27,6 +27,7 @@ from ganger.why.case.kueue.stored import is_finished_or_remote
 from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.case.succeeded_group import describe_success, has_succeeded_earlier
 from ganger.why.case.warnings import current_warnings, warnings_after_start
+from ganger.why.checks.binding.chosen_nodes import has_chosen_node
 from ganger.why.checks.reported_cause import with_reported_cause
 from ganger.why.checks.started import has_started, job_pod_counts
 from ganger.why.outlook.prospect import Prospect, prospect_of
@@ -40,6 +41,9 @@ def conclusions_of(case: Case, remedied: RemedyResults) -> Conclusions:
     if case.cached(has_succeeded_earlier):
         analysis = _analysis_after_success(case, analysis)
     status, admission = status_of(case, analysis, findings), _kueue_admission(case)
+    if _is_refusal_disproved(case, status, findings):
+        analysis = _without_refusal(analysis)
+        status = status_of(case, analysis, findings)
     with_reported = with_reported_cause(case, findings)
     shown, prospect = shown_findings_and_prospect(case, findings)
     return Conclusions(
@@ -62,6 +66,31 @@ def conclusions_of(case: Case, remedied: RemedyResults) -> Conclusions:
         stops=conclude_from_stops(case, findings, None if prospect is None else prospect.outlook),
         titles=group_display_names(case),
         is_terminating=_is_terminating_pod(case),
+    )
+
+
+def _is_refusal_disproved(case: Case, status: SchedulingStatus, findings: Sequence[Finding]) -> bool:
+    """Whether another scheduler has chosen nodes for the Pods that ganger's dry run refuses."""
+    if (unit := case.unit) is None or unit.is_scheduled_by_ganger or not unit.analysis.refused:
+        return False
+    is_chosen = status.verdict is VerdictKind.WAITING_ON_BINDING and has_chosen_node(case, findings)
+    return is_chosen and all(each.refusal is None for each in findings)
+
+
+def _without_refusal(analysis: Analysis) -> Analysis:
+    return structs.replace(
+        analysis,
+        note="",
+        quorum=analysis.quorum and structs.replace(analysis.quorum, placeable=None),
+        refused=(),
+        fitted=(),
+        untried=(),
+        placements=(),
+        preemption=None,
+        looks=(),
+        proof=None,
+        proof_by=None,
+        missed=(),
     )
 
 

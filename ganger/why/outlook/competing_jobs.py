@@ -1,6 +1,7 @@
 """The queue position of a job among the other jobs that wait for the same quota or the same nodes."""
 
-from collections.abc import Hashable, Iterable, Iterator
+from collections.abc import Callable, Hashable, Iterable, Iterator
+from functools import cache
 from itertools import compress
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -23,6 +24,7 @@ from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.outlook.later_copies import copy_after_running_jobs
 
 if TYPE_CHECKING:
+    from ganger.interpreting.quota.gang_queues import GangQueues, QueuedGang
     from ganger.why.case.kueue.queued_workload import QueuedWorkload
 
 
@@ -182,25 +184,55 @@ def _competitors_in_kueue(queued: "QueuedWorkload") -> CompetingJobs | None:
     )
 
 
-def competitors_in_gang_queue(case: Case, *, without_pods: bool = False) -> CompetingJobs | None:
-    """Return the competitors in a Queue of Volcano or KAI; with `without_pods`, only those without Pods."""
+def competitors_in_gang_queue(
+    case: Case, *, without_pods: bool = False, after: Case | None = None
+) -> CompetingJobs | None:
+    """Return the competitors in a Queue of Volcano or KAI; with `without_pods`, only those without Pods.
+
+    `after` is the cluster after a remedy, whose limits and nodes may let more of them in.
+    """
     from ganger.why.checks.queue.kai import KaiQueueCheck
     from ganger.why.checks.queue.volcano import VolcanoQueueCheck
 
-    checks = (KaiQueueCheck(), VolcanoQueueCheck())
-    read = next((each.read_queues_and_gang(case) for each in checks if each.applies(case)), None)
-    if read is None:
+    check = next((each for each in (KaiQueueCheck(), VolcanoQueueCheck()) if each.applies(case)), None)
+    if check is None or (read := check.read_queues_and_gang(case)) is None:
         return None
     tree, gang = read
+    then = tree if after is None else check.reader.read(after.state, after.manifests_at)
+    can_get_quota = _quota_test(after or case, then)
     waiting = [
         each
         for each in sorted(tree.gangs_under(gang.queue), key=lambda each: (-each.priority, each.since))
         if each.uid != gang.uid and each.is_waiting and not (without_pods and each.pending)
         if tree.cluster is None
         or all(amount <= tree.cluster.get(name, 0) for name, amount in each.minimum.items())
+        if can_get_quota(each)
     ]
     ahead = {each.uid for each in tree.gangs_ahead_of(gang, gang.queue)}
     return CompetingJobs.without_duplicates(
         (Ref.parse(each.job) for each in waiting if each.uid in ahead),
         (Ref.parse(each.job) for each in waiting),
     )
+
+
+def _quota_test(case: Case, tree: "GangQueues") -> Callable[["QueuedGang"], bool]:
+    """Return a test of whether a waiting gang could get quota if nothing else ran.
+
+    Volcano counts a Pending PodGroup from when it enqueues it. Any other gang needs nodes, too.
+    """
+    state, empty = case.state, FreeRoom(case.state, is_empty=True)
+
+    @cache
+    def fits_a_node(shape: PodShape) -> bool:
+        return empty.may_fit_demand(single_pods_demand(shape, 1, 0, ""))
+
+    def can_get_quota(gang: "QueuedGang") -> bool:
+        reserved = gang.minimum if gang.phase == "Pending" else None
+        asked, limits = reserved or gang.step, (each.limit for each in tree.path_to_root(gang.queue))
+        if any(asked.get(name, 0) > most for limit in limits for name, most in limit.items()):
+            return False
+        if reserved or tree.cluster is None or state.devices.classes:  # no count covers devices
+            return True
+        return all(fits_a_node(state.pods[key].spec.shape) for key in gang.needed if key in state.pods)
+
+    return can_get_quota

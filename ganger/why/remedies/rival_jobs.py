@@ -17,6 +17,7 @@ from ganger.counterfactuals.rivals import (
     single_pods_demand,
     waiting_rivals,
 )
+from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.wording import by_count
@@ -67,7 +68,10 @@ def check_against_rivals(case: Case, cause: Finding, remedy: Remedy) -> Remedy:
     """Return the remedy with the jobs that could take the freed capacity first, or that also benefit."""
     if (after := _case_after_remedy(case, remedy)) is None:
         return remedy
-    queue = competing_jobs_for(case, cause) or CompetingJobs()
+    if cause.code == Code.QUEUE_OVER_LIMIT:
+        queue = competitors_in_gang_queue(case, after=after) or CompetingJobs()
+    else:
+        queue = competing_jobs_for(case, cause) or CompetingJobs()
     if takers := _rivals_taking_quota(case, after, cause, remedy, queue):
         ahead = [each for each in queue.ahead if each in takers]
         return _with_rival_caveat(case, remedy, ahead, takers, "quota")
@@ -100,7 +104,7 @@ def check_against_rivals(case: Case, cause: Finding, remedy: Remedy) -> Remedy:
         return remedy
     if (
         case.state.read_objects
-        and (queued := competitors_in_gang_queue(case, without_pods=True))
+        and (queued := competitors_in_gang_queue(case, without_pods=True, after=after))
         and queued.ahead
     ):
         # Their Pods are not known, so no count can tell.
@@ -123,16 +127,23 @@ def _asks_no_less(demand: MinimumDemand, pod: Pod) -> bool:
 def _with_rival_caveat(
     case: Case, remedy: Remedy, ahead: Sequence[Ref], takers: Sequence[Ref], what: str
 ) -> Remedy:
-    own = job_of_queried_object(case)
+    own = _whole_job_of(case, job_of_queried_object(case))
     caveat: Phrase = (f"other Pods of the same job can take the {what} first",)
-    if jobs := [job for job in ahead if job != own]:
+    if jobs := [job for job in ahead if _whole_job_of(case, job) != own]:
         verb = by_count(len(jobs), "is", "are")
         caveat = (*join_first_few((job,) for job in jobs), f" {verb} ahead, and can take the {what} first")
-    elif jobs := [job for job in takers if job != own]:
+    elif jobs := [job for job in takers if _whole_job_of(case, job) != own]:
         caveat = (f"another job can take the {what} first, such as ", jobs[0])
     return replace(
         remedy, rivals=tuple(job.subject for job in dict.fromkeys((*ahead, *takers))), caveat=caveat
     )
+
+
+def _whole_job_of(case: Case, job: Ref) -> Ref:
+    """Return the Pod that owns the Pod `job`, as a Spark driver owns its executors; else `job` itself."""
+    pod = case.state.pods.get(job.key) if job.kind == POD.name else None
+    owners = () if pod is None else case.makers.owners_of(pod).owners
+    return next((Ref(POD.name, job.namespace, each.name) for each in owners if each.kind == POD.name), job)
 
 
 def _requires_resubmit(remedy: Remedy) -> bool:

@@ -9,7 +9,14 @@ from ganger.why.checks.common.program_logs import scheduler_component
 from support.commands.cli_world import Ganger
 from support.objects.build import node
 from support.objects.job_objects import batch_job, new_job, owned
-from support.objects.queued_jobs import KUEUE_API, full_kueue_queue
+from support.objects.queued_jobs import (
+    FIT,
+    KUEUE_API,
+    full_kai_queue,
+    full_kueue_queue,
+    full_volcano_queue,
+    volcano_pod_group,
+)
 from support.objects.small_jobs import running_job, waiting_job
 from support.objects.trees_of_jobs import REFUSED
 from support.paths import DATA
@@ -76,6 +83,48 @@ def test_a_job_that_may_not_use_the_larger_node_is_no_rival():
         each for each in answer(objects, "Job/team/train", forks=50).would_help if each.kind == "addNodes"
     )
     assert (more.change, list(more.rivals)) == ("add a node like n, but with 12 cpu", [])
+
+
+def test_a_pod_with_the_same_owning_pod_is_not_another_job():
+    driver = bare_pod("driver", 6, "n")
+    executors = [owned(bare_pod(name, 6), driver) for name in ("a", "b")]
+    told = answer([node("n"), driver, *executors], "Pod/team/b", forks=50)
+    caveats = [each.caveat for each in told.would_help if each.caveat]
+    assert caveats
+    assert all(each.startswith("other Pods of the same job") for each in caveats)
+
+
+def queue_with_older_job(system, cpu, **fields):
+    spec = spec_of({"cpu": str(cpu)}, schedulerName=system, **fields)
+    job, pod = batch_job("older", template={"spec": spec}), thing("Pod", "older-0", spec=spec)
+    if system == "volcano":
+        objects, group = full_volcano_queue(), volcano_pod_group("pg", "Pending")
+        group["spec"]["minResources"] = {"cpu": str(cpu)}
+    else:
+        objects = full_kai_queue()
+        group = thing("PodGroup", "pg", api="scheduling.run.ai/v2alpha2", spec={"minMember": 1, "queue": "q"})
+    key = "scheduling.k8s.io/group-name" if system == "volcano" else "pod-group-name"
+    pod["metadata"]["annotations"] = {key: "pg"}
+    for each in (job, group, pod):
+        each["metadata"]["creationTimestamp"] = "2025-12-31T00:00:00Z"
+    return [*objects, job, owned(group, job), owned(pod, job)]
+
+
+@pytest.mark.parametrize("system", ["volcano", "kai-scheduler"])
+@pytest.mark.parametrize(
+    ("cpu", "of_wait", "of_limit"), [(4, True, True), (6, False, True), (9, False, False)]
+)
+def test_a_job_above_the_limit_of_its_queue_is_no_rival(system, cpu, of_wait, of_limit):
+    """The limit is 4 cpu, and the second remedy raises it to 8."""
+    told = answer(queue_with_older_job(system, cpu), FIT, forks=50)
+    assert [bool(each.rivals) for each in told.would_help] == [of_wait, of_limit]
+    assert ("behind" in told.headline) is of_wait
+
+
+@pytest.mark.parametrize(("system", "is_rival"), [("volcano", True), ("kai-scheduler", False)])
+def test_a_job_that_fits_no_node_is_a_rival_only_if_it_gets_quota_without_one(system, is_rival):
+    told = answer(queue_with_older_job(system, 4, nodeSelector={"pool": "none"}), FIT, forks=50)
+    assert [bool(each.rivals) for each in told.would_help] == [is_rival] * 2
 
 
 def test_gangs_in_a_deadlock_are_not_told_to_become_gangs():
