@@ -30,7 +30,8 @@ from ganger.interpreting.findings.remedy_kinds import FEWER_MEMBERS_KINDS, FEWER
 from ganger.interpreting.workloads.controllers.free_room import FreeRoom
 from ganger.interpreting.workloads.creation.template_defaults import template_as_created
 from ganger.interpreting.workloads.jobs.job_view import root_group_of, unshared_root_groups, view_of
-from ganger.interpreting.workloads.jobs.reader import PodRole
+from ganger.interpreting.workloads.jobs.manifests import ManifestSection
+from ganger.interpreting.workloads.jobs.reader import JobPart, PodRole
 from ganger.interpreting.workloads.read_kinds.policies import RUNTIME_CLASS
 from ganger.interpreting.workloads.trimming.required_topologies import KAI_PLACEMENT
 from ganger.why.case.case import SCHEDULED_KINDS, Case
@@ -329,7 +330,7 @@ class _RemedyTranslator:
         return spec
 
     def _remedy_outside_template(self, change: Remedy, roles: Sequence[PodRole], rewrite: Rewrite) -> Remedy:
-        """Return advice on a rule that the template lacks. New Pods would get that rule, too."""
+        """Return advice on a rule that the template lacks. New Pods get it, too, unless it was removed."""
         ref, facts = self._case.ref, self._top.facts if self._top else None
         if name := self._find_runtime_class_with_selector(roles, rewrite):
             how = f"without RuntimeClass {name}, which adds the selector, if it can run without that class"
@@ -337,6 +338,8 @@ class _RemedyTranslator:
             how = "without the annotation exclusive-topology"
         elif facts and facts.affinity_annotation:
             how = f"without the annotation {facts.affinity_annotation}, which gives its Pods that affinity"
+        elif self._top and _may_have_had_other_template(self._top):
+            how = f"if its Pods have their {change.before} from an earlier template"
         else:
             find = f"find the webhook or policy that adds the {change.before} to the Pods of "
             words: Phrase = (find, ref, ", since its template has none")
@@ -375,6 +378,12 @@ def _edited_object_keys(edit: Edit) -> Iterator[str]:
         yield from (*edit.pods, *(key for _, key in edit.others))
     elif isinstance(edit, ChangeObject | DeleteObject):
         yield edit.key
+
+
+def _may_have_had_other_template(top: JobPart) -> bool:
+    """Whether the job's templates can be edited, and its spec has been."""
+    generation = ManifestSection(top.manifest or {}).at("metadata").number("generation", 1)
+    return generation > 1 and top.reader is not None and not top.reader.has_fixed_template
 
 
 def _widen_in_owner_of_gang(case: Case, change: Remedy) -> Remedy | None:

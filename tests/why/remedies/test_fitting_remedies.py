@@ -164,6 +164,17 @@ def test_the_annotation_is_named_from_which_a_webhook_makes_the_affinity():
     assert f"without the annotation {annotation}" in again
 
 
+@pytest.mark.parametrize(("generation", "origin"), [(1, "webhook or policy"), (2, "an earlier template")])
+def test_a_rule_that_an_edited_template_lacks_may_be_left_from_before(generation, origin):
+    template = {"spec": spec_of({"cpu": "1"})}
+    job = new_job("LeaderWorkerSet", "decode", leaderWorkerTemplate={"size": 1, "workerTemplate": template})
+    job["metadata"]["generation"] = generation
+    pod = bare_pod("decode-0", 1, nodeSelector={"pool": "gone"})
+    pod["metadata"]["labels"] = {"leaderworkerset.sigs.k8s.io/worker-index": "0"}
+    told = answer([node("n"), job, owned(pod, job)], "LeaderWorkerSet/team/decode", forks=50)
+    assert any(origin in each for each in changes(told))
+
+
 def test_a_flavor_without_a_topology_needs_one_and_no_selector():
     *objects, job, _ = full_kueue_queue()
     annotations = {"kueue.x-k8s.io/podset-preferred-topology": "rack"}

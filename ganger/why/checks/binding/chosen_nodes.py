@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from ganger.interpreting.findings.codes import Trait
+from ganger.interpreting.findings.codes import Code, Trait
 from ganger.interpreting.findings.finding import Finding, Stage
 from ganger.why.case.case import Case
 from ganger.why.checks.common.pod_faults import unbound_pods
@@ -18,6 +18,8 @@ def without_guesses_about_room(case: Case, findings: Sequence[Finding]) -> list[
     is_for_all = chosen >= len(unbound_pods(case))
 
     def is_refuted(finding: Finding) -> bool:
+        if finding.code == Code.SCHEDULING_NODE_AVOIDED:  # no guess: failed bindings lead to it
+            return False
         is_of_queue = finding.stage is Stage.QUEUE and finding.is_about_capacity
         lacks_room = finding.refusal is not None or finding.has(Trait.EXPLAINS_SHORTAGE) or is_of_queue
         return finding.is_blocking and lacks_room and (is_for_all or finding.said is None)
