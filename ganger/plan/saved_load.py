@@ -116,9 +116,8 @@ class _PodEndTracker:
                 place = each.place
                 key = f"{pod.at('metadata').text('namespace')}/{pod.at('metadata').text('name')}"
                 if (running := self._as_running_manifest(key, pod)) is not None:
-                    yield TimedObservation(
-                        each.at, Observation("ADDED", "", "Pod", running), each.place, key, each.version
-                    )
+                    seen = Observation("ADDED", "", "Pod", running)
+                    yield TimedObservation(each.at, seen, each.place, key, each.version, each.file)
         except ValueError as error:
             raise CannotPlan(f"{place}: {error}") from error
 

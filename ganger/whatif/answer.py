@@ -1,6 +1,7 @@
 """The answer of `whatif`, as its JSON has it."""
 
 from collections.abc import Mapping
+from typing import NamedTuple
 
 from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
@@ -59,6 +60,21 @@ class ComparedWithLog(WhatIfPart, frozen=True, kw_only=True):
     """The Pods that the scheduler of a record preempted, and that keep running in one of the forks."""
 
 
+class ChangedObject(NamedTuple):
+    """An item of `WhatIf.changes`. Its text is a format that clients read, and no sentence to reword."""
+
+    subject: str
+    change: str
+
+    def __str__(self) -> str:
+        return f"{self.subject} {self.change}"
+
+    @classmethod
+    def parse(cls, text: str) -> "ChangedObject":
+        subject, _, change = text.rpartition(" ")
+        return cls(subject, change)
+
+
 class WhatIf(WhatIfPart, frozen=True, kw_only=True):
     """The effects of a change. ganger simulates two forks of the cluster: without and with the change."""
 
@@ -71,7 +87,7 @@ class WhatIf(WhatIfPart, frozen=True, kw_only=True):
     damaged_at: int | UnsetType = UNSET
     """The position of the damaged event before which the simulation ends. Left out if there is none."""
     changes: tuple[str, ...]
-    """What the change does to each object, in words."""
+    """What the change does to each object: its subject, a space and one word, such as `Node/n1 drained`."""
     recorded: ComparedWithLog | None
     """How the unchanged fork compares with the log. None for a fork of the current state."""
     compared: int
@@ -120,6 +136,10 @@ class WhatIf(WhatIfPart, frozen=True, kw_only=True):
     """Sentences about how the simulation may differ from the cluster. Left out if there are none."""
     cannot_tell: str | UnsetType = UNSET
     """Why the simulation does not show which jobs the change affects. Left out if it does."""
+
+    @property
+    def changed_objects(self) -> list[ChangedObject]:
+        return list(map(ChangedObject.parse, self.changes))
 
     @property
     def same(self) -> bool:

@@ -13,6 +13,7 @@ from zoneinfo import available_timezones
 from ganger.domain.errors import FieldError
 from ganger.interpreting.admission import faults
 from ganger.interpreting.admission.claims.checks import Faults
+from ganger.interpreting.workloads.jobs.manifests import fault_of
 from ganger.interpreting.workloads.jobs.pods_of_jobs import MAX_PODS, qualified_kind
 from ganger.interpreting.workloads.jobs.registry import READER_OF, ReadersByKind
 from ganger.interpreting.workloads.validation.manifest_faults import (
@@ -66,8 +67,7 @@ def _pod_count_faults(manifest: Mapping[str, Any], readers: ReadersByKind) -> li
     try:
         number = sum(role.number for role in reader.parse_job({**manifest, "status": {}}).roles)
     except ValueError as error:
-        field, _, rule = str(error).partition(": ")
-        return [FieldError("FieldValueInvalid", rule, field)]
+        return [fault_of(error)]
     if number <= MAX_PODS:
         return []
     counts = [

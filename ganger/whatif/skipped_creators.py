@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from ganger.domain.kube.kinds import RESOURCE_CLAIM_TEMPLATE
 from ganger.domain.kube.wording import first_few
 from ganger.whatif.answer import WhatIf
-from ganger.whatif.submitted_jobs import SubmittedJob
+from ganger.whatif.submitted_jobs import AbsentThing, SubmittedJob
 
 _UNRELATED_GROUPS: Final = frozenset(
     {"bitnami.com", "cert-manager.io", "external-secrets.io", "monitoring.coreos.com", "networking.istio.io"}
@@ -35,7 +35,7 @@ def _with_doubt(job: SubmittedJob, creators: Sequence[Mapping[str, Any]]) -> Sub
     if job.starts is not False or not job.lacks:
         return job
     doubts = []
-    for lacked in job.lacks:
+    for lacked in map(AbsentThing.parse, job.lacks):
         creator = next((each for each in creators if _may_create(each, lacked, job.namespace)), None)
         if creator is None:
             return job
@@ -52,18 +52,17 @@ def _with_doubt(job: SubmittedJob, creators: Sequence[Mapping[str, Any]]) -> Sub
     )
 
 
-def _may_create(manifest: Mapping[str, Any], lacked: str, namespace: str) -> bool:
+def _may_create(manifest: Mapping[str, Any], lacked: AbsentThing, namespace: str) -> bool:
     """Return True if the manifest's spec has the name of `lacked`, or its own name is a part of that name.
 
     A ComputeDomain creates only the claim template that it names, in its own namespace.
     """
     metadata = manifest["metadata"]
-    kind, _, full_name = lacked.partition(" ")
-    name = full_name.rpartition("/")[2]
+    name = lacked.name.rpartition("/")[2]
     is_named = name in _texts_in(manifest.get("spec"))
     is_beside_job = (metadata.get("namespace") or namespace) == namespace
     if manifest["kind"] == "ComputeDomain":
-        return is_named and is_beside_job and kind == RESOURCE_CLAIM_TEMPLATE.name
+        return is_named and is_beside_job and lacked.kind == RESOURCE_CLAIM_TEMPLATE.name
     return is_named or (is_beside_job and f"-{metadata.get('name')}-" in f"-{name}-")
 
 

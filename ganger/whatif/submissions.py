@@ -35,7 +35,7 @@ from ganger.trial.editing import read_only_kind_of_manifest
 from ganger.trial.job_submission import JobController
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.kueue_cycles import case_in_fork, with_case_before_change
-from ganger.whatif.submitted_jobs import STOPPED_BY_DEADLINE, SubmittedJob
+from ganger.whatif.submitted_jobs import STOPPED_BY_DEADLINE, AbsentThing, SubmittedJob
 from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
@@ -198,15 +198,15 @@ def _all_that_is_absent(findings: Iterable[Finding]) -> tuple[str, ...]:
     """Return the missing objects and resources that stop a job; empty if it has another cause too."""
     causes = [each for each in findings if each.needs_change]
     codes = {each.code for each in causes}
-    absent: list[str] = []
+    absent: list[AbsentThing] = []
     for cause in causes:
         if cause.absent:
-            absent += (each.kind_and_name for each in cause.absent)
+            absent += (AbsentThing(each.kind, each.name) for each in cause.absent)
         elif cause.code == Code.SCHEDULING_RESOURCE_ABSENT:
-            absent.append(f"resource {cause.resource}")
+            absent.append(AbsentThing("resource", str(cause.resource)))
         elif codes.isdisjoint(cause.repeats):
             return ()
-    return tuple(dict.fromkeys(absent))
+    return tuple(map(str, dict.fromkeys(absent)))
 
 
 def submit_changed_jobs(

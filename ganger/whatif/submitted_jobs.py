@@ -1,7 +1,7 @@
 """The answer of `whatif` for a job among the manifests of its change."""
 
 from collections.abc import Mapping
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
@@ -27,6 +27,21 @@ class DryRun(WhatIfPart, frozen=True, kw_only=True):
 
 NOT_ASKED: Final = DryRun()
 STOPPED_BY_DEADLINE: Final = "the deadline stopped the simulation before an answer"
+
+
+class AbsentThing(NamedTuple):
+    """An item of `SubmittedJob.lacks`. Its text is a format that clients read, and no sentence to reword."""
+
+    kind: str
+    name: str
+
+    def __str__(self) -> str:
+        return f"{self.kind} {self.name}"
+
+    @classmethod
+    def parse(cls, text: str) -> "AbsentThing":
+        kind, _, name = text.partition(" ")
+        return cls(kind, name)
 
 
 class SubmittedJob(WhatIfPart, frozen=True, kw_only=True):

@@ -37,7 +37,7 @@ from ganger.whatif.affected_jobs import (
     map_entities_to_jobs,
     summarize_effects_by_job,
 )
-from ganger.whatif.answer import UnjudgedStart, WhatIf, mark_uncertain_starts_unknown
+from ganger.whatif.answer import ChangedObject, UnjudgedStart, WhatIf, mark_uncertain_starts_unknown
 from ganger.whatif.applied_gangs import doubts_by_namespace
 from ganger.whatif.blocked_runs import runs_blocked_by_change
 from ganger.whatif.drain import Drain, evictions_by_new_taints
@@ -350,7 +350,8 @@ def _validate_new_stream_name(parent: Cluster, name: str) -> None:
 
 
 def _describe_request_outcome(outcome: RequestOutcome) -> str:
-    return f"{outcome.kind.name}{f'/{outcome.key}' if outcome.key else ''} {outcome.change}"
+    subject = f"{outcome.kind.name}/{outcome.key}" if outcome.key else outcome.kind.name
+    return str(ChangedObject(subject, outcome.change))
 
 
 def _outcome_differences(

@@ -1,5 +1,6 @@
 """Clusters and files that cannot be read: one line says what is wrong and what to do."""
 
+import json
 import socket
 import ssl
 from pathlib import Path
@@ -168,3 +169,12 @@ def test_untrusted_server_certificate_error_advises_a_new_kubeconfig(ganger: Gan
     with small_cluster(ScriptedApiServer(context)).running() as server:
         told = why_error(ganger, folder, server.url)
     assert told.endswith("of an authority that the kubeconfig does not trust: get a new kubeconfig")
+
+
+def test_a_file_with_a_comma_in_its_name_is_named_in_full(ganger: Ganger, folder: Path) -> None:
+    (folder / "nodes, old.json").write_text(json.dumps(node("n1")))
+    (folder / "pods, new.json").write_text(json.dumps(pod("a", node="n2")))
+
+    result = ganger("why", "-f", "nodes, old.json", "-f", "pods, new.json")
+
+    assert "no Pod in pods, new.json runs on a Node in nodes, old.json" in result.err

@@ -10,7 +10,7 @@ from ganger.domain.kube.wording import by_count, count_noun, plural
 from ganger.domain.objects import POD_GROUP
 from ganger.interpreting.describing.figures import format_subject
 from ganger.whatif.affected_jobs import JobDifference, largest_shift_first, notable_shift_us
-from ganger.whatif.answer import WhatIf
+from ganger.whatif.answer import ChangedObject, WhatIf
 from ganger.whatif.gated_gangs import HeldOutcome
 from ganger.whatif.kueue_admissions import WorkloadOutcome
 from ganger.whatif.overall_result import effects_on_other_jobs
@@ -66,8 +66,9 @@ def effects_headline(result: WhatIf) -> str:
     if result.cannot_tell:
         return f"Cannot tell which jobs would be affected: {result.cannot_tell}"
     sentences = []
+    change = _describe_change(result.changed_objects)
     if effects := describe_effects(result):
-        sentences.append(f"{_describe_change(result.changes)} would {effects}{caveat_for(result.submitted)}")
+        sentences.append(f"{change} would {effects}{caveat_for(result.submitted)}")
         if not result.complete:
             sentences.append(
                 f"The {cause_of_stop(result)} stopped the simulation, so more jobs may be affected"
@@ -79,14 +80,14 @@ def effects_headline(result: WhatIf) -> str:
     elif waiting := [_name_of(job) for job in result.jobs if _waits_either_way(job, result)]:
         noun = "other job" if result.submitted else "job"
         jobs = _titles(waiting) if len(waiting) <= _MOST_NAMED else count_noun(len(waiting), "job")
-        sentences.append(f"{_describe_change(result.changes)} would not start or stop any {noun}")
+        sentences.append(f"{change} would not start or stop any {noun}")
         sentences.append(f"{jobs} would wait either way")
     elif all(job.starts for job in result.submitted):
         now = " now" if result.untested_next_runs else ""
         sentences.append(
             f"No other job would be affected{now}"
             if result.submitted
-            else f"{_describe_change(result.changes)} would not affect any job{now}"
+            else f"{change} would not affect any job{now}"
         )
     if result.drain and result.drain.unfinished:
         sentences.append("The drain would not finish in the simulated time")
@@ -102,7 +103,7 @@ def describe_effects(result: WhatIf) -> str:
     """Return the words after "would", such as `let Job ml/a start and make Job ml/b wait`; empty if none."""
     drained = [job for job in result.jobs if job.evicted]
     effects = [*_effects_on_current_jobs(result)]
-    deleted = {subject for subject, action in _actions(result.changes) if action == _DELETING}
+    deleted = {subject for subject, action in _actions(result.changed_objects) if action == _DELETING}
     effects = [each for each in effects if each.job not in deleted] or effects
     effects += (_Effect("keep {} from starting again", run.job) for run in result.next_runs)
     jobs = {job.job for job in drained} | {each.job for each in effects}
@@ -123,14 +124,14 @@ def cause_of_stop(result: WhatIf) -> str:
     return "damaged event" if result.damaged_at else "deadline"
 
 
-def _actions(changes: Iterable[str]) -> Iterator[tuple[str, str | None]]:
-    """Yield each changed object with a word such as `Draining`. A change reads `Node/n1 drained`."""
-    for subject, _, verb in (each.rpartition(" ") for each in changes):
-        if verb != "unchanged":
-            yield subject, _ACTIONS.get(verb)
+def _actions(changes: Iterable[ChangedObject]) -> Iterator[tuple[str, str | None]]:
+    """Yield each changed object with a word such as `Draining`."""
+    for each in changes:
+        if each.change != "unchanged":
+            yield each.subject, _ACTIONS.get(each.change)
 
 
-def _describe_change(changes: Iterable[str]) -> str:
+def _describe_change(changes: Iterable[ChangedObject]) -> str:
     """Return the subject of the sentence, such as `Draining node n1`."""
     subjects = dict(_actions(changes))
     actions, kinds = set(subjects.values()), {each.partition("/")[0] for each in subjects}

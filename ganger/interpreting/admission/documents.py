@@ -61,6 +61,23 @@ _INTEGER = re.compile(r"[-+]?(?:0b[01_]+|0o?[0-7_]+|0x[0-9a-fA-F_]+|0|[1-9][0-9_
 _FRACTION = re.compile(r"[-+]?(?:\.[0-9]+|[0-9]+(?:\.[0-9]*)?)(?:[eE][-+]?[0-9]+)?")
 
 
+class BadDocument(BadRequest):
+    """A text cannot be read. `document`, `line` and `column` count from 1, and are 0 if they are unknown."""
+
+    def __init__(self, source: str, problem: str, document: int = 0, line: int = 0, column: int = 0) -> None:
+        numbers = {"document": document, "line": line, "column": column}
+        place = "".join(f", {noun} {number}" for noun, number in numbers.items() if number)
+        super().__init__(f"{source}{place}: {problem}")
+        self.source = source
+        self.problem = problem
+        self.document = document
+        self.line = line
+        self.column = column
+
+    def __reduce__(self) -> tuple[type, tuple[str, str, int, int, int]]:
+        return BadDocument, (self.source, self.problem, self.document, self.line, self.column)
+
+
 # The limits on values, nesting and aliases, checked before a text is turned into objects.
 #
 # Objects need a hundred times the memory of their text. So a large text is measured first, in one pass that
@@ -75,11 +92,11 @@ def _check_json_limits(content: bytes, source: str) -> None:
     for marks in _json_brackets_and_commas(content):
         values += sum(map(marks.count, b",[{"))  # each value follows one of these
         if values > MAX_JSON_VALUES:
-            raise BadRequest(f"{source}: it has more than {MAX_JSON_VALUES:,} values: split it")
+            raise BadDocument(source, f"it has more than {MAX_JSON_VALUES:,} values: split it")
         steps = memoryview(marks.translate(_DEPTH_STEPS, b",")).cast("b")
         depths = list(accumulate(steps, initial=depth))
         if max(depths) > MAX_DEPTH:
-            raise BadRequest(f"{source}: {TOO_DEEP}")
+            raise BadDocument(source, TOO_DEEP)
         depth = depths[-1]
         if depth < 0:
             return  # malformed, which the parser reports
@@ -174,8 +191,9 @@ def _yaml_error_with_hint(content: bytes, source: str, index: int, error: yaml.M
 
 def malformed_yaml_error(source: str, index: int, mark: Any, problem: str) -> BadRequest:
     """Return a BadRequest for a YAML problem, with its source, document number, line and column."""
-    where = f", line {mark.line + 1}, column {mark.column + 1}" if mark is not None else ""
-    return BadRequest(f"{source}, document {index}{where}: {problem}")
+    if mark is None:
+        return BadDocument(source, problem, index)
+    return BadDocument(source, problem, index, mark.line + 1, mark.column + 1)
 
 
 class Document(msgspec.Struct, frozen=True, kw_only=True):
@@ -220,7 +238,7 @@ def read_documents(
     """Parse YAML or JSON into manifests, in order, expanding lists such as PodList into their items.
 
     `most_of_yaml` limits the number of YAML values. `letters_are_text` reads `y` and `n` as strings, not
-    booleans, for formats that kubectl does not read. Raises BadRequest, with the location, for malformed
+    booleans, for formats that kubectl does not read. Raises BadDocument for malformed
     text, a duplicate key, or a document that is not an object.
     """
     content = _to_utf8_bytes(text)
@@ -279,15 +297,15 @@ def _decode_utf8(text: bytes, source: str) -> str:
     except UnicodeDecodeError as error:
         line = text.count(b"\n", 0, error.start) + 1
         column = error.start - (text.rfind(b"\n", 0, error.start) + 1) + 1
-        raise BadRequest(f"{source}, line {line}, column {column}: not UTF-8") from error
+        raise BadDocument(source, "not UTF-8", line=line, column=column) from error
 
 
 def _expand_list_objects(
     value: Any, source: str, index: int, line: int, path: str = ""
 ) -> Iterator[Document]:
     if not isinstance(value, dict):
-        field = f" {path.removeprefix('.')}:" if path else ""
-        raise BadRequest(f"{source}, document {index}, line {line}:{field} must be an object with fields")
+        field = f"{path.removeprefix('.')}: " if path else ""
+        raise BadDocument(source, f"{field}must be an object with fields", index, line)
     items = value.get("items")
     if str(value.get("kind", "")).endswith(_LIST_SUFFIX) and isinstance(items, list):
         for number, item in enumerate(items):
@@ -324,8 +342,8 @@ def _read_json(content: bytes, source: str) -> Any:
     if _SURROGATE.search(text):
         for path, found in _strings_with_paths(value):
             if not is_utf8_encodable(found):
-                where = f"{source}: {path}" if path else source
-                raise BadRequest(f"{where}: Invalid value: {json.dumps(found)}: {_LONE_SURROGATE}")
+                field = f"{path}: " if path else ""
+                raise BadDocument(source, f"{field}Invalid value: {json.dumps(found)}: {_LONE_SURROGATE}")
     return value
 
 
@@ -370,10 +388,9 @@ def _read_yaml(text: str, source: str, letters_are_text: bool) -> Iterator[tuple
     except yaml.reader.ReaderError as error:
         before = text[: int(error.position)]
         line, column = before.count("\n") + 1, len(before) - (before.rfind("\n") + 1) + 1
-        where = f"{source}, document {index + 1}, line {line}, column {column}"
-        raise BadRequest(f"{where}: {error.reason}: {error.character}") from error
+        raise BadDocument(source, f"{error.reason}: {error.character}", index + 1, line, column) from error
     except RecursionError as error:
-        raise BadRequest(f"{source}, document {max(index, 1)}: {TOO_DEEP}") from error
+        raise BadDocument(source, TOO_DEEP, max(index, 1)) from error
     finally:
         if loader is not None:
             loader.dispose()

@@ -1,7 +1,7 @@
 """Puts a shortage into words. The terminal, the page, stories and `whatif` all show these sentences."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from ganger.domain.kube.phrase import MAX_SHOWN, Phrase, Private, Ref, RefList, join_first_few
 from ganger.domain.kube.readable_amounts import format_amount, format_amount_pair
@@ -27,6 +27,16 @@ _MAX_CHARS_OF_OBSTACLES: Final = 60
 _PLURAL_VERBS: Final = {"is": "are", "has": "have", "lacks": "lack", "does": "do"}
 
 
+class _Verb(NamedTuple):
+    singular: str
+    plural: str
+
+
+_MATCH: Final = _Verb("matches", "match")
+_NEED: Final = _Verb("needs", "need")
+_REQUEST: Final = _Verb("requests", "request")
+
+
 def describe_shortage(shortage: NodeShortage) -> Phrase:
     """Return the cause in one sentence, such as `it needs 14 nodes with pool=h100, and there are only 12`.
 
@@ -46,7 +56,7 @@ def describe_shortage(shortage: NodeShortage) -> Phrase:
     need = f"{_need_text(row, shortage.horizon)}{within} one {topology.noun}"
     best = f"the best {topology.noun}, {topology.domain}, {_domain_room_text(row, shortage.horizon)}"
     obstacles = _obstacles_text(row, shortage.horizon)
-    return (*_subject(shortage, row, "needs"), f" {need}, and {best}{obstacles and f' because {obstacles}'}")
+    return (*_subject(shortage, row, _NEED), f" {need}, and {best}{obstacles and f' because {obstacles}'}")
 
 
 def shortage_details(shortage: NodeShortage) -> Iterator[Phrase]:
@@ -114,22 +124,27 @@ def _describe_choice(choice: Choice) -> str:
 
 def _describe_row(shortage: NodeShortage, row: ShortageRow) -> Phrase:
     if row.unmet_labels:
-        subject = _subject(shortage, row, "matches")
-        lead = () if subject == ("it matches",) else (*subject, " no node, because ")
-        return (*lead, row.unmet_labels[0])
+        if subject := _special_subject(shortage, row, _MATCH):
+            return (*subject, " no node, because ", row.unmet_labels[0])
+        return (row.unmet_labels[0],)
     where = _domain_text(shortage)
     if row.requests[row.resource] > row.largest_after_daemons and row.unit is not Unit.AMOUNT:
-        return (*_subject(shortage, row, "requests"), f" {_oversized_text(row, where)}")
+        return (*_subject(shortage, row, _REQUEST), f" {_oversized_text(row, where)}")
     need = _need_text(row, shortage.horizon)
     if obstacles := _obstacles_text(row, shortage.horizon):
         left = f", so only {_room_of(row, shortage.horizon)} can be used" if row.usable else ""
-        return (*_subject(shortage, row, "needs"), f" {need}{where}, but {obstacles}{left}")
-    return (*_subject(shortage, row, "needs"), f" {need}{where}, and {_room_text(row, shortage.horizon)}")
+        return (*_subject(shortage, row, _NEED), f" {need}{where}, but {obstacles}{left}")
+    return (*_subject(shortage, row, _NEED), f" {need}{where}, and {_room_text(row, shortage.horizon)}")
 
 
-def _subject(shortage: NodeShortage, row: ShortageRow, verb: str) -> Phrase:
+def _subject(shortage: NodeShortage, row: ShortageRow, verb: _Verb) -> Phrase:
     """Return who the row is about, followed by `verb` in the right number."""
-    plural_verb = "match" if verb == "matches" else verb.removesuffix("s")
+    return _special_subject(shortage, row, verb) or (f"it {verb.singular}",)
+
+
+def _special_subject(shortage: NodeShortage, row: ShortageRow, forms: _Verb) -> Phrase:
+    """Return the subject and its verb; nothing if the row is simply about the job."""
+    verb, plural_verb = forms
     if shortage.runs_in_turn and row.placed and row.needed == 1:
         return (f"to run one more Pod, it {verb}",)
     if shortage.runs_in_turn:
@@ -140,7 +155,7 @@ def _subject(shortage: NodeShortage, row: ShortageRow, verb: str) -> Phrase:
         count = row.parts[part] + (row.placed if shortage.horizon is Horizon.IF_EMPTY else 0)
         return (f"{count} of its Pods {by_count(count, verb, plural_verb)}",)
     if not part.name or (others and (row.is_whole_job or part.role_size)):
-        return (shortage.enclosing_group, f" {verb}") if shortage.enclosing_group else (f"it {verb}",)
+        return (shortage.enclosing_group, f" {verb}") if shortage.enclosing_group else ()
     if others and shortage.topology and (group := shortage.topology[-1].group.group):
         return (group, f" {verb}")
     if others:
@@ -352,7 +367,7 @@ def _describe_ruled_out_domain(shortage: NodeShortage) -> Phrase:
         unusable = [*map(describe_nodes, (*row.closed, *row.too_small))]
         obstacle = " and ".join(unusable[:MAX_TRAITS]) or f"{topology.domain} has none"
         lack = f" nodes with {row.selector or _requests_text(row)}, and {obstacle}"
-    return (opening, *_subject(shortage, row, "needs"), lack)
+    return (opening, *_subject(shortage, row, _NEED), lack)
 
 
 def _domains_of_row(shortage: NodeShortage, row: ShortageRow) -> Iterator[Phrase]:
@@ -362,7 +377,7 @@ def _domains_of_row(shortage: NodeShortage, row: ShortageRow) -> Iterator[Phrase
         where = f"which it can use only in {noun} {first_few(row.domains)}"
     else:
         where = f"and no such node that it can use is in any {topology.noun}"
-    yield (*_subject(shortage, row, "needs"), f" nodes with {row.selector or _requests_text(row)}, {where}")
+    yield (*_subject(shortage, row, _NEED), f" nodes with {row.selector or _requests_text(row)}, {where}")
     yield from _unusable_node_details(row)
 
 

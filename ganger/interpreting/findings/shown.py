@@ -5,11 +5,13 @@ from collections.abc import Iterable
 import msgspec
 
 from ganger.domain.kube.phrase import Audience, Ref, refs_in
+from ganger.domain.kube.resources import PODS
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import LONGEST_TEXT, shorten_message
 from ganger.interpreting.findings.finding import Coded, Effect, Finding, Quoted, Stage, Topic
 from ganger.interpreting.findings.quota_shortage import QuotaRow, QuotaShortage
-from ganger.interpreting.findings.shortage import Horizon, NodeShortage, Unit
+from ganger.interpreting.findings.shortage import Horizon, NodeShortage, ShortageRow, Unit
+from ganger.interpreting.findings.shortage_resources import is_unlisted
 
 
 class ShownQuote(msgspec.Struct, frozen=True, kw_only=True):
@@ -47,7 +49,7 @@ class ShownWarning(ShownQuote, frozen=True, kw_only=True):
         )
 
 
-class ShownShortage(msgspec.Struct, frozen=True, kw_only=True):
+class ShownShortage(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """The first count by which a job lacks room. Under a topology constraint, it is for the best domain."""
 
     resource: str
@@ -63,6 +65,9 @@ class ShownShortage(msgspec.Struct, frozen=True, kw_only=True):
     """`now`, `atBest` (after the jobs that can end have ended), or `ifEmpty` (without any other job)."""
     groups: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
     """The subjects of the groups of a tree whose Pods are counted. Left out for another job."""
+    lacks_resource: bool | msgspec.UnsetType = msgspec.UNSET
+    """Whether these `groups` lack `resource`. False if they lack something else, such as a node with the
+    right labels or without a taint. Left out without `groups`."""
 
 
 class ShownFinding(msgspec.Struct, Coded, frozen=True, kw_only=True):
@@ -170,14 +175,22 @@ def render_finding(finding: Finding, audience: Audience) -> ShownFinding:
 def _render_shortage(shortage: NodeShortage | QuotaShortage) -> ShownShortage:
     row = shortage.rows[0]
     parts = () if isinstance(row, QuotaRow) else tuple(row.parts)
+    groups = tuple(part.group.subject for part in parts if part.group)
     return ShownShortage(
         resource=row.resource,
         unit=Unit.AMOUNT if isinstance(row, QuotaRow) else row.unit,
         needed=row.needed,
         room=row.room[shortage.horizon],
         horizon=shortage.horizon,
-        groups=tuple(part.group.subject for part in parts if part.group) or msgspec.UNSET,
+        groups=groups or msgspec.UNSET,
+        lacks_resource=_lacks_resource(row) if groups and isinstance(row, ShortageRow) else msgspec.UNSET,
     )
+
+
+def _lacks_resource(row: ShortageRow) -> bool:
+    if row.unmet_labels or row.resource == PODS or is_unlisted(row.resource):
+        return False
+    return bool(row.usable) or row.requests[row.resource] > row.largest_after_daemons
 
 
 def render_warnings(

@@ -20,7 +20,7 @@ from ganger.interpreting.admission.api_types.go_types import to_plain_json
 from ganger.interpreting.admission.documents import Document, read_documents
 from ganger.interpreting.quota.objects import QuotaObjects
 from ganger.interpreting.quota.tree import QuotaTree
-from ganger.interpreting.workloads.jobs.manifests import ManifestSection
+from ganger.interpreting.workloads.jobs.manifests import ManifestSection, fault_of, field_value_error
 from ganger.interpreting.workloads.queues.kueue import queues
 from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_GROUP, KUEUE_VERSIONS
 from ganger.plan.load import CannotPlan, KueueChange, Load
@@ -98,7 +98,7 @@ class _QueueFile:
             try:
                 self._validate_and_add(document)
             except ValueError as error:
-                raise self.document_error(document, str(error)) from error
+                raise self.document_error(document, str(error), fault_of(error, "").field) from error
         if not self.objects and self.configuration is None:
             kinds = f"{', '.join(_KINDS[:-1])} or {_KINDS[-1]}"
             raise CannotPlan(f"--queues {path} has no {kinds}, only {self._describe_skipped_kinds()}")
@@ -119,7 +119,7 @@ class _QueueFile:
                         field = f"spec.resourceGroups[{group.path[-1]}].flavors[{index}].name"
                         rule = "neither this file nor the store or trace has such a ResourceFlavor; "
                         rule += "if another file has it, give the folder of both"
-                        raise self.document_error(document, str(faults.not_found(field, name, rule)))
+                        raise self.document_error(document, str(faults.not_found(field, name, rule)), field)
 
     def reject_inadmissible_jobs(self, load: Load, hopeless: Mapping[int, InadmissibleReason]) -> None:
         """Raise CannotPlan for the first job that can never be admitted, citing the file and line."""
@@ -134,12 +134,12 @@ class _QueueFile:
         """Return file and line of the object with this kind and key, or else of the first document."""
         return self._read.location_of(self.objects.get(key, self._read.documents[0]), field)
 
-    def document_error(self, document: Document, problem: str) -> CannotPlan:
-        """Build a CannotPlan with file and line: that of the field, if `problem` begins with a field path."""
+    def document_error(self, document: Document, problem: str, field: str) -> CannotPlan:
+        """Build a CannotPlan with the file and line of `field`, or of the document if `field` is empty."""
         metadata = document.value.get("metadata")
         name = metadata.get("name") if isinstance(metadata, dict) else None
         what = f"{document.value.get('kind')} {name}: " if name else ""
-        return CannotPlan(f"{self._read.location_of(document, problem.partition(': ')[0])}: {what}{problem}")
+        return CannotPlan(f"{self._read.location_of(document, field)}: {what}{problem}")
 
     def _validate_and_add(self, document: Document) -> None:
         manifest = document.value
@@ -178,9 +178,9 @@ class _QueueFile:
             raise ValueError(fault)
         first = self.objects.setdefault((kind, key), document)
         if _spec_and_labels(first) != _spec_and_labels(document):
-            raise ValueError(
-                f"{faults.duplicate('metadata.name', key)}: it differs in {self._read.location_of(first)}"
-            )
+            fault = faults.duplicate("metadata.name", key)
+            other = self._read.location_of(first)
+            raise field_value_error(fault.field, f"{fault.message}: it differs in {other}")
 
     def _describe_skipped_kinds(self) -> str:
         return ", ".join(

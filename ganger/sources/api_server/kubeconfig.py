@@ -11,9 +11,8 @@ from typing import Any, Final, TypeVar
 
 import msgspec
 
-from ganger.domain.errors import BadRequest
 from ganger.domain.kube.encodings import as_utf8
-from ganger.interpreting.admission.documents import read_documents
+from ganger.interpreting.admission.documents import BadDocument, read_documents
 from ganger.sources.api_server.errors import BadKubeconfig, CredentialsFailed, NoKubeconfig
 from ganger.sources.api_server.overrides import NO_OVERRIDES, Overrides
 
@@ -239,8 +238,10 @@ def _parse_kubeconfig(path: Path) -> _Kubeconfig:
         return msgspec.convert(_without_nulls(documents[0].value) if documents else {}, _Kubeconfig)
     except OSError as error:
         raise BadKubeconfig(f"{path}: {error.strerror}") from error
-    except (BadRequest, msgspec.ValidationError) as error:
-        text = str(error).removeprefix(f"{path}: ")
+    except (BadDocument, msgspec.ValidationError) as error:
+        text = str(error)
+        if isinstance(error, BadDocument) and not (error.document or error.line):
+            text = error.problem
         raise BadKubeconfig(f"{path}: this kubeconfig cannot be read: {text}") from error
 
 

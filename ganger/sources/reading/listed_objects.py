@@ -73,6 +73,7 @@ class ListedObject(msgspec.Struct, frozen=True, gc=False):
     heading: dict[str, Any]
     text: msgspec.Raw
     place: str
+    file: str
 
 
 def expand_into_objects(saved: SavedObject) -> Iterator[ListedObject]:
@@ -86,7 +87,9 @@ def expand_into_objects(saved: SavedObject) -> Iterator[ListedObject]:
         for body, place in (
             _simulator_export_items(value, saved.source) if is_export else [(value, saved.file_location)]
         ):
-            yield ListedObject(body, msgspec.Raw(msgspec.json.encode(to_plain_json(body))), place)
+            yield ListedObject(
+                body, msgspec.Raw(msgspec.json.encode(to_plain_json(body))), place, saved.source
+            )
 
 
 def parse_name_and_times_only(saved: SavedObject) -> ListedObject | None:
@@ -104,7 +107,7 @@ def parse_name_and_times_only(saved: SavedObject) -> ListedObject | None:
         heading |= implied
     if implied and implied != _POD_TYPE_META:  # a Pod is read without them, so its text needs no copy
         text = msgspec.Raw(msgspec.json.encode(implied)[:-1] + b"," + bytes(text).lstrip()[1:])
-    return ListedObject(heading, text, saved.file_location) if "kind" in heading else None
+    return ListedObject(heading, text, saved.file_location, saved.source) if "kind" in heading else None
 
 
 def with_default_namespace(listed: ListedObject, namespace: str) -> ListedObject:
@@ -114,7 +117,7 @@ def with_default_namespace(listed: ListedObject, namespace: str) -> ListedObject
     body = {field: heading[field] for field in _POD_TYPE_META if field in heading} | fields
     body["metadata"] = {**_fields(fields["metadata"]), "namespace": namespace}
     heading = heading | {"metadata": heading["metadata"] | {"namespace": namespace}}
-    return ListedObject(heading, msgspec.Raw(msgspec.json.encode(body)), listed.place)
+    return replace(listed, heading=heading, text=msgspec.Raw(msgspec.json.encode(body)))
 
 
 def _simulator_export_items(export: dict[str, Any], source: str) -> Iterator[tuple[dict[str, Any], str]]:

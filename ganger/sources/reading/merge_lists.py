@@ -113,11 +113,10 @@ def check_same_cluster(moments: Iterable[TimedObservation]) -> None:
         identity = (moment.seen.kind, metadata.name)
         if identity not in _MADE_ONCE or not metadata.uid:
             continue
-        uid, file = first_seen.setdefault(identity, (metadata.uid, _source_file_name(moment)))
+        uid, file = first_seen.setdefault(identity, (metadata.uid, moment.origin))
         if uid != metadata.uid:
             raise BadSource(
-                f"{file} and {_source_file_name(moment)} come from different clusters: give files of one "
-                "cluster"
+                f"{file} and {moment.origin} come from different clusters: give files of one cluster"
             )
 
 
@@ -127,16 +126,12 @@ def check_any_pod_on_listed_node(moments: Iterable[TimedObservation]) -> None:
     used: dict[str, str] = {}
     for moment in moments:
         if moment.seen.kind == NODE.name:
-            nodes[parse_name_uid_and_node(moment.seen.object).metadata.name] = _source_file_name(moment)
+            nodes[parse_name_uid_and_node(moment.seen.object).metadata.name] = moment.origin
         elif moment.seen.kind == POD.name and (node := parse_name_uid_and_node(moment.seen.object).node):
-            used[node] = _source_file_name(moment)
+            used[node] = moment.origin
     if nodes and used and not nodes.keys() & used.keys():
         pods, others = next(iter(used.values())), next(iter(nodes.values()))
         raise BadSource(f"no Pod in {pods} runs on a Node in {others}: give files of one cluster")
-
-
-def _source_file_name(moment: TimedObservation) -> str:
-    return moment.place.partition(", ")[0]
 
 
 # The few fields that identify an observed object, without reading all of it.

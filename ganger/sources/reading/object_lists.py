@@ -46,7 +46,7 @@ def object_list_source(
     saved: SavedFiles, name: str, tally: ReadTally, namespace: str, asked_kind: str
 ) -> ObservationSource:
     """Return saved objects as one snapshot, dated by the newest timestamp among them."""
-    observations: list[tuple[Observation, str, str, int]] = []
+    observations: list[tuple[Observation, str, str, int, str]] = []
     skipped: Counter[str] = Counter()
     active_pods: dict[str, int] = {}
     times: set[str] = set()
@@ -57,7 +57,8 @@ def object_list_source(
     ) -> None:
         if tally.count_and_check_needed(api_group, kind, key, is_chosen=is_chosen):
             seen = Observation("ADDED", api_group, kind, listed.text)
-            observations.append((seen, listed.place, key, _resource_version_number(listed.heading)))
+            version = _resource_version_number(listed.heading)
+            observations.append((seen, listed.place, key, version, listed.file))
         else:
             skipped[kind] += 1
 
@@ -72,7 +73,7 @@ def object_list_source(
 
     for listed, (api_group, kind, key) in iter_releasing_mapped_pages(objects_without_declarations()):
         if MASK in key and is_needed_kind(api_group, kind):
-            saved.add_masked_name(kind, key, listed.place.partition(", document ")[0])
+            saved.add_masked_name(kind, key, listed.file)
         times.update(timestamps_in(listed.heading))
         if key.startswith("/") and (
             is_needed_kind(api_group, kind)

@@ -81,7 +81,8 @@ class ReadTally:
 class TimedObservation(msgspec.Struct, frozen=True, gc=False):
     """An observation, its time in microseconds, and its place in its file.
 
-    Only objects from a saved list have a `key` (namespace/name) and a `version` (resourceVersion, or 0).
+    Only objects from a saved list have a `key` (namespace/name), a `version` (resourceVersion, or 0)
+    and the name of their `file`.
     """
 
     at: int
@@ -89,6 +90,12 @@ class TimedObservation(msgspec.Struct, frozen=True, gc=False):
     place: str
     key: str = ""
     version: int = 0
+    file: str = ""
+
+    @property
+    def origin(self) -> str:
+        """The name of its file, or else its place in a running cluster."""
+        return self.file or self.place
 
 
 @dataclass(frozen=True)

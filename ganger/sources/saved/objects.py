@@ -4,7 +4,6 @@ A large cluster has 100 MB of Pods. As plain data they need ten times as much me
 stay text, until the observer reads the few fields that it needs.
 """
 
-import re
 from array import array
 from collections.abc import Iterator
 from functools import lru_cache
@@ -13,7 +12,6 @@ from typing import Any, Final
 
 import msgspec
 
-from ganger.domain.errors import BadRequest
 from ganger.sources.saved.json_values import array_item_end_offsets
 from ganger.sources.saved.limits import MOST_OF_OBJECT, ReadBudget
 from ganger.sources.saved.mapped_text import Text
@@ -26,8 +24,6 @@ MASK: Final = "***"
 
 _MASK_AS_WORD: Final = "\ue000**"
 """Stands for MASK while YAML is parsed, in which `*` begins an alias. U+E000 is for private use."""
-
-_PLACE: Final = re.compile(r"(?:, document \d+)?(?:, line (\d+))?")
 
 
 class SavedObject(msgspec.Struct, frozen=True, gc=False):
@@ -124,17 +120,15 @@ def _api_version_and_kind_of_items(frame: bytes, of_array: dict[str, Any]) -> di
 
 def parse_documents(text: bytes, source: str, part: TextPart) -> list[dict[str, Any]]:
     """Parse the objects in `text`. Raises BadRequest with the line in the file, counted from `part`."""
-    from ganger.interpreting.admission.documents import read_documents  # it loads yaml
+    from ganger.interpreting.admission.documents import BadDocument, read_documents  # it loads yaml
 
     try:
         parsable = text.replace(MASK.encode(), _MASK_AS_WORD.encode())
         values = [document.value for document in read_documents(parsable, "")]
         return values if parsable == text else list(map(_restore_masks, values))
-    except BadRequest as error:
-        place = _PLACE.match(str(error))
-        assert place is not None
-        line = "" if place[1] is None else f", line {part.line + int(place[1]) - 1}"
-        raise BadRequest(f"{source}, document {part.index}{line}{str(error)[place.end() :]}") from error
+    except BadDocument as error:
+        line = part.line + error.line - 1 if error.line else 0
+        raise BadDocument(source, error.problem, part.index, line, error.column) from error
 
 
 def _restore_masks(value: Any) -> Any:

@@ -64,7 +64,7 @@ class FoldedGroup(NamedTuple):
 
 
 class HeadlineGroups(NamedTuple):
-    """The groups whose lack of room the headline counts, and the resource if the headline names it.
+    """The groups whose lack of room the headline counts, and the resource if they lack one.
 
     The scheduler can have stopped at another group, such as the first group that does not fit right now.
     """
@@ -77,9 +77,8 @@ def groups_of_headline(answer: Explanation) -> HeadlineGroups:
     main = next(iter(findings_to_show(answer)), None)
     if main is None or main.shortage is UNSET or main.shortage.groups is UNSET:
         return HeadlineGroups()
-    resource = main.shortage.resource
-    is_named = f" {resource}" in main.text  # not if a selector or a taint leaves no node
-    return HeadlineGroups(main.shortage.groups, resource if is_named else "")
+    shortage = main.shortage
+    return HeadlineGroups(main.shortage.groups, shortage.resource if shortage.lacks_resource else "")
 
 
 def fold_tree(

@@ -116,3 +116,16 @@ def test_a_tree_has_the_group_resource_and_colour_of_its_headline(
     assert f'<li class="{tone}" aria-current="step">' in html
     (row,) = re.findall(rf'<div class="decided {tone}">.*?</div>', html, re.DOTALL)
     assert re.match(f"{marked} the cause .* cannot get enough {resource} ", Page(row).text)
+
+
+@pytest.mark.slow(one_in=2)
+def test_a_group_that_a_taint_keeps_out_is_not_said_to_lack_a_resource(api: Api) -> None:
+    tainted = node("n0", cpu="4", gpu=8)
+    tainted["spec"] = {"taints": [{"key": "reserved", "effect": "NoSchedule"}]}
+    api.served.cluster.apply([tainted, composite("top", 1)])
+    api.served.cluster.apply(group_with_pods("a", 1, [2], parent="top"))
+    api.settle()
+    html = api.client.get("/ui/namespaces/default/compositepodgroups/top").text
+    (row,) = re.findall(r'<div class="decided bad">.*?</div>', html, re.DOTALL)
+    assert Page(row).text.startswith("a the cause")
+    assert "cannot get enough" not in row

@@ -18,7 +18,7 @@ from ganger.domain.state.gating import is_in_gang_of_its_label
 from ganger.domain.state.state import State
 from ganger.interpreting.workloads.jobs.group_requests import facts_in_cluster
 from ganger.interpreting.workloads.jobs.job_groups import GroupSlot, slot_of
-from ganger.interpreting.workloads.jobs.manifests import ManifestSection
+from ganger.interpreting.workloads.jobs.manifests import ManifestSection, fault_of
 from ganger.interpreting.workloads.jobs.owner_lookup import ManifestsAt, OwnerLookup
 from ganger.interpreting.workloads.jobs.ownership import JobNode, OwnershipIndex, ownership_index_for
 from ganger.interpreting.workloads.jobs.pods_of_jobs import filter_simulated_pods, roles_still_missing
@@ -258,7 +258,7 @@ def _collect_job_parts(
             () if part.facts.has_ended else reader.missing_pods(part.manifest, part.facts, real, children)
         )
     except ValueError as error:
-        parts[node] = part._replace(facts=None, problem=str(error))
+        parts[node] = part._replace(facts=None, problem=str(error), fault=fault_of(error))
         return JobChild(parts[node], pods, None)
     if missing and simulated:
         missing = roles_still_missing(
@@ -292,7 +292,8 @@ def _read_job_part(state: State, manifests_at: ManifestsAt, node: JobNode) -> Jo
         facts = facts_in_cluster(reader.parse_job(whole), whole, state.kubernetes_version, workloads)
         return part._replace(manifest=whole, facts=facts, problem=doubt)
     except ValueError as error:
-        return part._replace(manifest=manifest, problem="; ".join(filter(None, (str(error), doubt))))
+        problem = "; ".join(filter(None, (str(error), doubt)))
+        return part._replace(manifest=manifest, problem=problem, fault=fault_of(error))
 
 
 def _spare_pod_count(state: State, view: JobView, active: Iterable[Pod]) -> int:

@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from typing import Any, Final, NamedTuple, TypeVar
 
+from ganger.domain.errors import FieldError
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.interpreting.findings.finding import Quoted
 from ganger.interpreting.workloads.jobs.reader import FieldPath, PodRole
@@ -25,6 +26,18 @@ def format_path(path: FieldPath) -> str:
     return "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in path).removeprefix(".")
 
 
+def field_value_error(field: str, message: str) -> ValueError:
+    """Return the error for a wrong field. It reads `FIELD: MESSAGE`, and `fault_of` returns its parts."""
+    return ValueError(FieldError("FieldValueInvalid", message, field))
+
+
+def fault_of(error: ValueError, default_field: str = "spec") -> FieldError:
+    """Return the field and the message of an error from reading a manifest."""
+    if error.args and isinstance(error.args[0], FieldError):
+        return error.args[0]
+    return FieldError("FieldValueInvalid", str(error), default_field)
+
+
 class ManifestSection(NamedTuple):
     """A nested object of a manifest, at `path`, with typed getters that raise ValueError on bad values."""
 
@@ -42,12 +55,14 @@ class ManifestSection(NamedTuple):
         """Return the objects of the list `name`."""
         items = self._typed_field(name, list) or []
         if not all(isinstance(item, dict) for item in items):
-            raise ValueError(f"{format_path((*self.path, name))}: Invalid value: must be a list of objects")
+            raise field_value_error(
+                format_path((*self.path, name)), "Invalid value: must be a list of objects"
+            )
         return [ManifestSection(item, (*self.path, name, index)) for index, item in enumerate(items)]
 
     def required_items(self, name: str) -> list["ManifestSection"]:
         if not (items := self.items_of(name)):
-            raise ValueError(f"{format_path((*self.path, name))}: Required value")
+            raise field_value_error(format_path((*self.path, name)), "Required value")
         return items
 
     def text(self, name: str) -> str:
@@ -120,7 +135,7 @@ class ManifestSection(NamedTuple):
         value = self.fields[name]
         text = repr(value) if isinstance(value, str) else value
         shown = "" if isinstance(value, dict | list) else f"{text!s:.60}: "
-        return ValueError(f"{format_path((*self.path, name))}: Invalid value: {shown}{rule}")
+        return field_value_error(format_path((*self.path, name)), f"Invalid value: {shown}{rule}")
 
     def _typed_field(self, name: str, expected: type[_T]) -> _T | None:
         value = self.fields.get(name)

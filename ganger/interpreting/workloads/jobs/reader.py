@@ -295,6 +295,7 @@ class JobPart(NamedTuple):
 
     `manifest` is None if the object is known only from owner references or Events. `facts` is None if it was
     not read or could not be parsed. `problem` says why, or else why the facts may be wrong.
+    `fault` has the wrong field, if that is the problem.
     """
 
     ref: Ref
@@ -303,6 +304,7 @@ class JobPart(NamedTuple):
     manifest: Mapping[str, Any] | None = None
     facts: JobFacts | None = None
     problem: str = ""
+    fault: FieldError | None = None
 
     @property
     def declared(self) -> ReadKind | None:

@@ -12,7 +12,12 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from ganger.domain.kube.wording import count_noun
-from ganger.interpreting.workloads.jobs.manifests import ManifestSection, name_spec_and_status
+from ganger.interpreting.workloads.jobs.manifests import (
+    ManifestSection,
+    fault_of,
+    field_value_error,
+    name_spec_and_status,
+)
 from ganger.interpreting.workloads.jobs.reader import JobFacts, JobReader, OwnerKind, PodRole
 from ganger.interpreting.workloads.jobs.readers.general import GeneralReader, declare_generic_job_kind
 from ganger.interpreting.workloads.jobs.unchecked_fields import (
@@ -96,7 +101,8 @@ class AppWrapperReader(GeneralReader):
                 if entry.text("kind") not in _WITHOUT_PODS:
                     components.append(self._read_component(ManifestSection(entry.fields), name, place))
             except ValueError as error:
-                raise ValueError(f"{place}.template.{error}") from None
+                fault = fault_of(error)
+                raise field_value_error(f"{place}.template.{fault.field}", fault.message) from None
         return components
 
     def _read_component(self, entry: ManifestSection, wrapper: str, place: str) -> _Component:

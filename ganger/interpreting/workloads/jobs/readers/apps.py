@@ -5,7 +5,12 @@ from typing import Any, Final
 
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.objects import Pod
-from ganger.interpreting.workloads.jobs.manifests import ManifestSection, format_path, name_spec_and_status
+from ganger.interpreting.workloads.jobs.manifests import (
+    ManifestSection,
+    field_value_error,
+    format_path,
+    name_spec_and_status,
+)
 from ganger.interpreting.workloads.jobs.operators import WATCHED, watched_namespaces
 from ganger.interpreting.workloads.jobs.reader import (
     STATEFUL_SET_OWNER,
@@ -211,8 +216,8 @@ def with_claim_templates(role: PodRole, spec: ManifestSection) -> PodRole:
             each["metadata"]["name"]: {"volumeClaimTemplate": {"spec": each["spec"]}} for each in claims
         }
     except (KeyError, TypeError) as error:
-        raise ValueError(
-            f"{format_path(spec.path)}.volumeClaimTemplates: each must have metadata.name and spec"
+        raise field_value_error(
+            f"{format_path(spec.path)}.volumeClaimTemplates", "each must have metadata.name and spec"
         ) from error
     pod = role.template.get("spec") or {}
     volumes = [each for each in pod.get("volumes") or () if each.get("name") not in ephemeral]

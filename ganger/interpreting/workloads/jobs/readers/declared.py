@@ -19,7 +19,11 @@ from ganger.interpreting.workloads.jobs.job_kind import (
     retained_fields_of,
     split_path,
 )
-from ganger.interpreting.workloads.jobs.manifests import ManifestSection, name_spec_and_status
+from ganger.interpreting.workloads.jobs.manifests import (
+    ManifestSection,
+    field_value_error,
+    name_spec_and_status,
+)
 from ganger.interpreting.workloads.jobs.reader import (
     UNKNOWN_CONTROLLER,
     CreationOrder,
@@ -144,9 +148,8 @@ class JobKindReader(JobReader):
             steps = split_path(role.path.removeprefix(ROOT))
             sections = [each for each in _sections_at(job, steps) if self._counts_as_role(job, each, role)]
             if not sections and role.if_missing == "Invalid":
-                raise ValueError(
-                    f"{role.path.lstrip('$.').partition('.*')[0].partition('[')[0]}: Required value"
-                )
+                field = role.path.lstrip("$.").partition(".*")[0].partition("[")[0]
+                raise field_value_error(field, "Required value")
             if not sections and role.if_missing == "CannotTell":
                 not_found.append(role.path)
             for section in sections:

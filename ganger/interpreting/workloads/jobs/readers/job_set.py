@@ -17,7 +17,12 @@ from ganger.interpreting.workloads.jobs.group_requests import (
     read_group_request,
     read_request_of_job,
 )
-from ganger.interpreting.workloads.jobs.manifests import ManifestSection, format_path, name_spec_and_status
+from ganger.interpreting.workloads.jobs.manifests import (
+    ManifestSection,
+    field_value_error,
+    format_path,
+    name_spec_and_status,
+)
 from ganger.interpreting.workloads.jobs.reader import (
     JOB_OWNER,
     CreationOrder,
@@ -216,7 +221,7 @@ def _requests_of_entry(entry: ManifestSection, roles: Sequence[PodRole]) -> Iter
     names = [role.name for role in roles]
     if not targets or not isinstance(targets, list) or any(each not in names for each in targets):
         field = format_path((*entry.path, "targetReplicatedJobs"))
-        raise ValueError(f"{field}: Invalid value: must be a list of the names of replicated jobs")
+        raise field_value_error(field, "Invalid value: must be a list of the names of replicated jobs")
     members = [role for role in roles if role.name in targets]
     if entry.fields.get("job") is None:
         yield read_group_request(entry, "-".join(targets), members, is_gang_by_default=True)

@@ -13,7 +13,12 @@ from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
-from ganger.interpreting.workloads.jobs.manifests import ManifestSection, name_spec_and_status
+from ganger.interpreting.workloads.jobs.manifests import (
+    ManifestSection,
+    fault_of,
+    field_value_error,
+    name_spec_and_status,
+)
 from ganger.interpreting.workloads.jobs.reader import GroupRequest, JobChild, JobFacts, JobReader, PodRole
 from ganger.interpreting.workloads.jobs.readers.job_set import (
     JOB_SET_NAME,
@@ -148,7 +153,8 @@ class TrainJobReader(JobReader):
         try:
             inner = _facts_of_job_set(manifest)
         except ValueError as error:
-            raise ValueError(f"in the JobSet of its runtime, {error}") from None
+            fault = fault_of(error)
+            raise field_value_error(f"in the JobSet of its runtime, {fault.field}", fault.message) from None
         is_gang = "coscheduling" in ManifestSection(manifest).at(RUNTIME, "spec", "podGroupPolicy").fields
         return facts._replace(
             roles=_roles_without_paths(inner.roles),

@@ -13,7 +13,7 @@ from ganger.interpreting.admission.priority import SYSTEM_CLASSES, default_prior
 from ganger.interpreting.quota.answers import QueueStop
 from ganger.interpreting.quota.objects import KueuePodSet, KueueWorkload
 from ganger.interpreting.workloads.jobs.job_view import JobView
-from ganger.interpreting.workloads.jobs.manifests import ManifestSection
+from ganger.interpreting.workloads.jobs.manifests import ManifestSection, fault_of, field_value_error
 from ganger.interpreting.workloads.jobs.reader import JobPart, PodRole
 from ganger.interpreting.workloads.queues.kueue.reading import (
     QUEUE_LABEL,
@@ -73,7 +73,7 @@ def workload_of(state: State, job: JobView) -> JobWorkload | None:
             workload = replace(workload, pod_sets=_current_pod_sets(state, top, workload, stored, stops))
         workload = replace(workload, priority=_workload_priority(state, top, stored, stops))
     except ValueError as error:
-        stops.append(invalid_object_stop(top.ref.kind, top.ref.key, str(error)))
+        stops.append(invalid_object_stop(top.ref.kind, top.ref.key, fault_of(error)))
     return JobWorkload(workload, (*stops, *reading.extra_admission_stops(workload)))
 
 
@@ -106,7 +106,9 @@ def _current_pod_sets(
     """Return a Workload's PodSets, updated to match the job's current Pod templates and counts."""
     reading, roles = kueue_reading(state), _roles_needing_quota(top)
     if stored is None and not (roles and all(role.template for role in roles)):
-        raise ValueError(top.problem or "spec: it does not say what each of its Pods requests")
+        if top.fault is not None:
+            raise ValueError(top.fault)
+        raise field_value_error("spec", top.problem or "it does not say what each of its Pods requests")
     if stored is None and len(roles) > MAX_POD_SETS:
         stops.append(QueueStop("keptOut", top.ref.kind, top.ref.key, "podSets", str(len(roles))))
     before = {pods.name: pods for pods in stored.workload.pod_sets} if stored else {}

@@ -25,7 +25,11 @@ from ganger.interpreting.quota.objects import (
     ResourceFlavor,
     ResourceGroup,
 )
-from ganger.interpreting.workloads.jobs.manifests import ManifestSection, format_path
+from ganger.interpreting.workloads.jobs.manifests import (
+    ManifestSection,
+    field_value_error,
+    format_path,
+)
 
 _OF_V1BETA1: Final = {"Borrow": "MayStopSearch", "Preempt": "MayStopSearch"}
 
@@ -157,7 +161,7 @@ def _read_quotas(spec: ManifestSection) -> Mapping[FlavorResource, PairQuota]:
         for each in flavor.items_of("resources"):
             resource = each.text("name")
             if (nominal := _read_amount(each, "nominalQuota", resource)) is None:
-                raise ValueError(f"{format_path((*each.path, 'nominalQuota'))}: Required value")
+                raise field_value_error(format_path((*each.path, "nominalQuota")), "Required value")
             limits = (
                 _read_amount(each, "borrowingLimit", resource),
                 _read_amount(each, "lendingLimit", resource),

@@ -11,6 +11,7 @@ from typing import Any, Final, TypeVar
 import msgspec
 from msgspec.structs import replace
 
+from ganger.domain.errors import FieldError
 from ganger.domain.kube.kinds import NAMESPACE
 from ganger.domain.kube.resources import CPU, MEMORY
 from ganger.domain.state.state import State
@@ -18,8 +19,8 @@ from ganger.interpreting.quota.answers import QueueStop
 from ganger.interpreting.quota.objects import KueuePodSet, KueueWorkload, QuotaNode, QuotaObjects
 from ganger.interpreting.quota.order import QueueSortKey, queue_sort_key
 from ganger.interpreting.quota.tree import QuotaTree
-from ganger.interpreting.workloads.creation.invalid_quantities import invalid_quantity_message
-from ganger.interpreting.workloads.jobs.manifests import ManifestSection
+from ganger.interpreting.workloads.creation.invalid_quantities import first_invalid_quantity
+from ganger.interpreting.workloads.jobs.manifests import ManifestSection, fault_of
 from ganger.interpreting.workloads.jobs.per_state import once_per_state
 from ganger.interpreting.workloads.queues.kueue import queues
 from ganger.interpreting.workloads.queues.kueue.workloads import (
@@ -204,7 +205,7 @@ class ParsedKueueObjects:
 
     def _has_valid_quantities(self, kind: ReadKind, manifest: Mapping[str, Any]) -> bool:
         """Whether all quantities of `manifest` are valid. If not, add the object to `faults`."""
-        if (wrong := invalid_quantity_message(kind, manifest)) is not None:
+        if (wrong := first_invalid_quantity(kind, manifest)) is not None:
             key = kind.kind.key_of(manifest["metadata"].get("namespace"), manifest["metadata"]["name"])
             self.faults.append(invalid_object_stop(kind.kind.name, key, wrong))
         return wrong is None
@@ -226,10 +227,9 @@ def has_cluster_queues(state: State) -> bool:
     return bool(state.read_objects.get(kinds.CLUSTER_QUEUE.name))
 
 
-def invalid_object_stop(kind: str, key: str, error: str) -> QueueStop:
-    """Return an admission obstacle for an invalid object, from an error of the form `FIELD: RULE`."""
-    field, _, rule = error.partition(": ")
-    return QueueStop("notModelled", kind, key, field, rule)
+def invalid_object_stop(kind: str, key: str, fault: FieldError) -> QueueStop:
+    """Return an admission obstacle for an invalid object."""
+    return QueueStop("notModelled", kind, key, fault.field, fault.message)
 
 
 def parse_workload(key: str, body: bytes) -> KueueWorkload | None:
@@ -245,7 +245,7 @@ def _parse_object(
     try:
         value, version = read(whole), whole.text("apiVersion")
     except ValueError as error:
-        return None, invalid_object_stop(kind, key, str(error))
+        return None, invalid_object_stop(kind, key, fault_of(error))
     is_known = version.rpartition("/")[2] in kinds.KUEUE_VERSIONS
     return value, None if is_known else QueueStop("unknownPolicy", kind, key, "apiVersion", version)
 

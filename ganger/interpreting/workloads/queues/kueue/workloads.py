@@ -16,7 +16,11 @@ from ganger.domain.kube.resources import PODS, effective_requests
 from ganger.interpreting.creation.containers import SIDES, containers_of, declared_requests_or_limits
 from ganger.interpreting.creation.defaults import limit_range_defaults, with_pod_defaults
 from ganger.interpreting.quota.objects import FlavorResource, KueuePodSet, KueueWorkload, QuotaReservation
-from ganger.interpreting.workloads.jobs.manifests import ManifestSection, format_path
+from ganger.interpreting.workloads.jobs.manifests import (
+    ManifestSection,
+    field_value_error,
+    format_path,
+)
 from ganger.interpreting.workloads.queues.kueue.queues import (
     amounts_in,
     labels_in,
@@ -184,7 +188,7 @@ def _pod_set_assignments(
     found = []
     for each in status.at("admission").items_of("podSetAssignments"):
         if (pods := sets.get(each.text("name") or "main")) is None:
-            raise ValueError(f"{format_path((*each.path, 'name'))}: Invalid value: must name a pod set")
+            raise field_value_error(format_path((*each.path, "name")), "Invalid value: must name a pod set")
         found.append((pods, each.number("count", pods.count), each))
     return found
 
