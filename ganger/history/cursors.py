@@ -5,7 +5,6 @@ earlier events. Nothing is stored: each server of a store accepts a cursor, also
 """
 
 import struct
-from base64 import b32decode, b32encode
 from collections.abc import Callable
 from typing import Final
 
@@ -32,7 +31,7 @@ def make_cursor(log: EventLog, position: int, *, begins: int | None = None) -> s
     digest = log.hash_at(hashed)
     if digest is None:
         raise Expired(f"position {hashed} is no longer in the log")
-    return b32encode(_LAYOUT.pack(position, hashed, digest)).decode().lower()
+    return _LAYOUT.pack(position, hashed, digest).hex()
 
 
 def position_of_cursor(log: EventLog, cursor: str, field: str = "cursor") -> int:
@@ -59,7 +58,7 @@ def position_of_cursor(log: EventLog, cursor: str, field: str = "cursor") -> int
 def _decode(cursor: str, field: str) -> tuple[int, int, bytes]:
     not_a_cursor = invalid_value_error(field, cursor, "must be a cursor from an earlier answer")
     try:
-        position, hashed, digest = _LAYOUT.unpack(b32decode(cursor, casefold=True))
+        position, hashed, digest = _LAYOUT.unpack(bytes.fromhex(cursor))
     except (ValueError, struct.error) as error:
         raise not_a_cursor from error
     if not 0 <= position <= hashed:

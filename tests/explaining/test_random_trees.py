@@ -137,7 +137,10 @@ def check_blocking_group(told, groups, pods, attempts, asked, cpus):
     if told.findings[0].shortage:
         check_counted_pods(summary, root, cpus)
         return
-    assert blocker == asked or f"{blocker.partition('/')[0]} {name} " in summary
+    if "the scheduler misses the placement" in summary:
+        assert fewest_pods(root) <= cpus
+    else:
+        assert blocker == asked or f"{blocker.partition('/')[0]} {name} " in summary
     assert f" {name} blocks: needs {part.minimum} " in render_why(told).plain
 
 

@@ -113,9 +113,8 @@ def test_state_machine_reports_bug_that_occurs_in_only_one_run(sqlite_store, mon
             faults.youngest_first(patch)
         return Once(sqlite_store)
 
-    with monkeypatch.context() as patch, pytest.raises(ExceptionGroup) as raised:
+    with monkeypatch.context() as patch, pytest.raises(DifferenceFound, match="was queued earlier"):
         run_machine(machine)
-    assert raised.group_contains(DifferenceFound, match="was queued earlier")
 
 
 @pytest.mark.slow

@@ -83,7 +83,7 @@ def test_child_can_wait_for_its_only_sibling(subject):
     [
         ("a", [{"operator": "Exists"}], "cleared"),
         ("b", [{"operator": "Exists"}], "blocks"),
-        ("a", [], "blocks"),
+        ("a", [], "unknown"),  # no Pod shows whether the API server adds the toleration
     ],
 )
 @pytest.mark.parametrize("subject", [TRAIN, "PodGroup/team/train"])

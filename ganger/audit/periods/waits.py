@@ -421,7 +421,7 @@ class _Follower:
             return None
         if rejection is not None:
             end = end_of_decision(self._log, rejection)
-        if self._sweep.cluster.state.is_observe_only:
+        if self._sweep.cluster.state.is_observe_only and end != wait.last:
             end = min(max(end, self._lists.end_at(self._time_of(turn.position))), wait.last)
         return _Appointment(end, turn)
 

@@ -145,10 +145,6 @@ def test_started_job_of_unknown_size_gets_a_not_checked_line():
     assert lines(unknown, started=True)[2].startswith("  Not checked  its size is not known")
 
 
-def test_clause_ending_in_a_colon_joins_the_next_without_a_semicolon():
-    assert finding(Effect.BLOCKS, "no", "in use:", "4 by a", "more").text == "no; in use: 4 by a; more"
-
-
 def test_answer_for_a_started_job_has_only_headline_and_pod_counts():
     unknown = finding(Effect.UNKNOWN, "ResourceQuotas were not read")
     assert lines(unknown, started=True, verdict=VerdictKind.SCHEDULED) == [

@@ -100,7 +100,7 @@ def _find_binder_fault(case: Case, pod: Pod, started: int) -> PodFault | None:
             else _waiting_for_binder_fault(case, requested_at, "the BindRequests have no status")
         )
     # A refusal that repeats retains its first time, so only a Pod that was never refused is certain.
-    if started >= pod.created_us and not refused:
+    if started and started >= pod.created_us and not refused:
         return _waiting_for_binder_fault(case, started, "KAI wrote a start time into its PodGroup")
     return None
 
