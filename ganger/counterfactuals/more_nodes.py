@@ -368,6 +368,8 @@ def _search_new_node_kind(
     }
     model = min(sizes, key=lambda name: _node_size_sort_key(requests, sizes[name]), default="")
     size = sizes.get(model, Counter({PODS: _DEFAULT_MAX_PODS}))
+    if not size[PODS]:
+        return None  # a node without Pod slots is a mistake in its manifest, which new nodes do not mend
     needed = requests + _daemon_set_requests(context, model)
     lacking = needed - size
     if allowed and lacking and _has_more_than_size(context, model, requests.keys() - lacking.keys()):

@@ -235,7 +235,7 @@ class JobOutline:
         if own := [each.position for each in events[first:end] if each.reasons is None]:
             return own[0] if step.ending is None else own[-1]
         position = min(self._log.position_at(since), self.excerpt.last_position)
-        is_late = end < len(events) and self._time_of(position) != since
+        is_late = end < len(events) and (step.is_told_late or self._time_of(position) != since)
         return events[end].position if is_late else position
 
     def _wait_at(self, index: int) -> Wait | None:
@@ -305,10 +305,11 @@ class _Step(NamedTuple):
     since: int
     activity: PeriodActivity
     ending: LifeState | None
+    is_told_late: bool
 
 
 def _steps_of(standings: Sequence[Standing]) -> list[_Step]:
-    steps = (_Step(each.since, _activity_of(each), each.ending) for each in standings)
+    steps = (_Step(each.since, _activity_of(each), each.ending, each.is_told_late) for each in standings)
     return [next(alike) for _, alike in groupby(steps, attrgetter("activity", "ending"))]
 
 

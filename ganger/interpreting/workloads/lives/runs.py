@@ -37,7 +37,7 @@ from ganger.interpreting.workloads.lives.demand import DatedDemand
 from ganger.interpreting.workloads.lives.ending import Ending, LifeState
 from ganger.interpreting.workloads.lives.members import members_of
 from ganger.interpreting.workloads.lives.pod_life import PodLife
-from ganger.interpreting.workloads.lives.standings import Standing, settled_standings
+from ganger.interpreting.workloads.lives.standings import Standing, ended_with_its_node, settled_standings
 from ganger.interpreting.workloads.lives.trees import GroupMinimum
 
 ONE_POD_IS_ENOUGH: Final = (DatedDemand(needs=1),)
@@ -260,7 +260,8 @@ def job_life(
         return life
     if reported is not None and life.started is not None and life.started - reported.at <= SECOND:
         reported = reported._replace(at=max(reported.at, life.started))  # a status has whole seconds
-    changes = count_changes(pods, demands, (), minimums, created)  # only hindsight ends a Pod at its stop
+    ended = list(map(ended_with_its_node, pods))  # only hindsight ends a Pod at any other stop
+    changes = count_changes(ended, demands, (), minimums, created)
     sweep, standings = _Sweep(pods, demands, stops, started_by), []
     for at, change in _in_order(changes, created, started_by, None if reported is None else reported.at):
         sweep.add_period(at, change)

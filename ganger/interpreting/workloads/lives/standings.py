@@ -7,6 +7,8 @@ gang that gets further Pods had not succeeded. Here only the next `HINDSIGHT_US`
 from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from ganger.domain.kube.times import SECOND
 from ganger.interpreting.workloads.lives.activity import Activity
 from ganger.interpreting.workloads.lives.ending import LifeState
@@ -19,7 +21,8 @@ HINDSIGHT_US: Final = 5 * SECOND
 class Standing(NamedTuple):
     """What a job does from a time on. It has an `ending` if it has ended for all that was known then.
 
-    `size` and `is_partial` are those of a `SteadyPeriod`.
+    `size` and `is_partial` are those of a `SteadyPeriod`. It `is_told_late` if it began with the deletion of
+    a node, which counts only once a Pod has ended because of it.
     """
 
     since: int
@@ -27,6 +30,7 @@ class Standing(NamedTuple):
     ending: LifeState | None = None
     size: int = 0
     is_partial: bool = False
+    is_told_late: bool = False
 
     @property
     def may_be_the_end(self) -> bool:
@@ -37,16 +41,27 @@ class Standing(NamedTuple):
         return self.ending is not None or self.activity in (Activity.SUSPENDED, Activity.IDLE)
 
 
+def ended_with_its_node(pod: PodLife) -> PodLife:
+    """Return a Pod with the end that it really had: Kubernetes ends it a minute after its node's deletion."""
+    if pod.ended is None or pod.node_lost is None or pod.node_lost >= pod.ended or pod.was_silent:
+        return pod
+    return replace(pod, ended=pod.node_lost)
+
+
 def settled_standings(every: Iterable[Standing], pods: Iterable[PodLife]) -> Iterator[Standing]:
     """Leave out the standings without a length, and those that the next seconds explain.
 
     If the log saw the deletion of Pods late, as after a gap of a record, these seconds count from then.
     """
     seen_at: dict[int, int] = {}
+    told_late = set()
     for pod in pods:
-        if pod.ended is not None:
+        ended = ended_with_its_node(pod).ended
+        if pod.ended is not None and ended is not None:
             seen = max(pod.deletion_seen_late or 0, pod.ended)
-            seen_at[pod.ended] = min(seen, seen_at.get(pod.ended, seen))
+            seen_at[ended] = min(seen, seen_at.get(ended, seen))
+            if ended < pod.ended:
+                told_late.add(ended)
     lasting = list({each.since: each for each in every}.values())
     first = 0
     while first < len(lasting):
@@ -56,9 +71,10 @@ def settled_standings(every: Iterable[Standing], pods: Iterable[PodLife]) -> Ite
             lasting[last].may_be_the_end and last + 1 < len(lasting) and lasting[last + 1].since <= deadline
         ):
             last += 1
+        is_told_late = standing.since in told_late
         if lasting[last].is_at_rest:
-            yield lasting[last]._replace(since=standing.since)
+            yield lasting[last]._replace(since=standing.since, is_told_late=is_told_late)
             first = last + 1
         else:
-            yield standing._replace(ending=None)
+            yield standing._replace(ending=None, is_told_late=is_told_late)
             first += 1
