@@ -43,7 +43,7 @@ def test_every_refused_subclass_maps_to_http_error_code() -> None:
 
     assert errors.Invalid in all_of(Refused)
     for kind in all_of(Refused):
-        assert 400 <= http_status_code(kind("text")) < 600
+        assert 400 <= http_status_code(kind.__new__(kind)) < 600
 
 
 def test_status_details_contain_only_the_fields_that_are_set() -> None:
