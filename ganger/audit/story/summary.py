@@ -34,8 +34,8 @@ def summarize_life(job: JobPeriods, life: JobLife, *, known_since: int | None = 
     ran = known.length_of(PeriodActivity.RUNNING)
     if known_since is not None and waited + ran < SECOND:
         return
-    runs = life.as_seen().runs() or life.runs()  # a run without a length is no period
-    life = life.as_seen()
+    in_hindsight, life = life, life.as_seen()
+    runs = life.runs() or in_hindsight.runs()  # a run without a length is no period
     is_waiting = job.state is LifeState.WAITING
     if life.started is not None and not runs and not is_waiting:
         yield "It started, but the log shows no time in which all its Pods ran"

@@ -78,14 +78,8 @@ def change_pod_spec_remedy(
     if top is None or top.ref != case.ref:
         if all(pod.key in case.state.pods for pod in pods):
             edits = (RecreateObjects(tuple(pod.key for pod in pods), (), lambda pod: rewrite(pod["spec"])),)
-        return Remedy(
-            kind=kind,
-            phrase=(
-                RECREATE,
-                f"the {by_count(len(pods), 'Pod', 'Pods')} {change}",
-            ),
-            edits=edits,
-        )
+        phrase = (RECREATE, f"the {by_count(len(pods), 'Pod', 'Pods')} {change}")
+        return Remedy(kind=kind, phrase=phrase, edits=edits)
     paths = [role.path for role in top.facts.roles] if top.facts else []
     edits = template_edits(top, paths, lambda template: rewrite(template.get("spec") or {}))
     return Remedy(
