@@ -13,7 +13,7 @@ from ganger.api.kubernetes.resource import Resource
 from ganger.domain.errors import BadRequest, Invalid, Refused
 from ganger.domain.kube.alpha_groups import to_stored_version
 from ganger.interpreting.admission import faults
-from ganger.interpreting.admission.admit import UNKNOWN_FIELD
+from ganger.interpreting.admission.admit import describe_unknown_field
 from ganger.interpreting.admission.api_types.structs import decode, unknown_field_paths
 from ganger.interpreting.admission.rules_by_kind import RULES
 from ganger.worker.batch import RequestOutcome
@@ -50,11 +50,11 @@ class FieldValidation:
         """Return `outcome`, without the warnings of unknown fields if the mode is `Ignore`."""
         if self.mode != "Ignore":
             return outcome
-        wanted = tuple(text for text in outcome.warnings if not text.startswith(UNKNOWN_FIELD))
-        return replace(outcome, warnings=wanted)
+        unwanted = set(map(describe_unknown_field, outcome.unknown_fields))
+        return replace(outcome, warnings=tuple(text for text in outcome.warnings if text not in unwanted))
 
     def _strict_decoding_error(self, unknown: Sequence[str]) -> Refused:
-        listed = ", ".join(f'{UNKNOWN_FIELD}"{path}"' for path in unknown[: faults.MAX_ERRORS])
+        listed = ", ".join(map(describe_unknown_field, unknown[: faults.MAX_ERRORS]))
         if len(unknown) > faults.MAX_ERRORS:
             listed += f", and {len(unknown) - faults.MAX_ERRORS:,} more"
         message = f"strict decoding error: {listed}"

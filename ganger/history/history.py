@@ -10,7 +10,7 @@ from itertools import groupby, islice
 from typing import NamedTuple
 
 import msgspec
-from msgspec import UNSET
+from msgspec import UNSET, UnsetType
 
 from ganger.advising.logged_advice import ADVISED, decode_advice
 from ganger.domain.errors import CorruptLog
@@ -38,7 +38,7 @@ from ganger.domain.objects import POD_SCHEDULED
 from ganger.domain.state.stored_manifests import read_pod, read_status
 from ganger.history.gaps import gaps_to_report
 from ganger.history.updates import ObjectVersions, earlier_events_in, sole_writer
-from ganger.interpreting.describing.event_summaries import summarize_event
+from ganger.interpreting.describing.event_summaries import reason_of_decision, summarize_event
 from ganger.interpreting.describing.rejection_reasons import GANG_REJECTED, VAGUE_REASONS, message_reasons
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT, EventLog
@@ -68,6 +68,8 @@ class HistoryEntry(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """The type of the event, such as `PodBound`. A gap has the type `NotWatched`."""
     summary: str
     """What happened, in one line."""
+    reason: str | UnsetType = UNSET
+    """The outcome or reason that `summary` names, such as `Unschedulable`. Left out if there is none."""
     writer: str | None = None
     """Who made the change. None if that is unknown, or if its fields have different writers."""
     actor: str
@@ -136,6 +138,7 @@ def to_history_entries(
         event = EVENT_READER.decode_event(stored.type, stored.line)
         payload = event.payload
         fields = versions.compare(payload, stored.position)
+        reason = reason_of_decision(payload)
         match payload:
             case ObjectObserved() | ObjectGone():
                 # It loads the readers of all jobs.
@@ -145,6 +148,7 @@ def to_history_entries(
                 change = changes.describe(payload, stored, fields)
                 assert change is not None
                 summary = "" if change.is_noise else change.text
+                reason = change.reason
             case VerdictObserved():
                 summary = _summarize_verdict(payload, subject, last_verdicts)
                 if summary and cluster is not None and payload.subject == subject:
@@ -158,7 +162,7 @@ def to_history_entries(
             case _:
                 summary = summarize_event(payload, subject, changed=fields or ()) or "changed"
         if summary:
-            yield _build_entry(stored, summary, sole_writer(event, fields))
+            yield _build_entry(stored, summary, sole_writer(event, fields), reason)
 
 
 def _summarize_verdict(
@@ -308,13 +312,16 @@ def decode_attempt_or_advice(stored: StoredEvent) -> GroupAttempted | Advised:
     return decode_advice(stored) if stored.type == ADVISED else decode_attempt(stored)
 
 
-def _build_entry(stored: StoredEvent, summary: str, writer: str | None = None) -> HistoryEntry:
+def _build_entry(
+    stored: StoredEvent, summary: str, writer: str | None = None, reason: str = ""
+) -> HistoryEntry:
     envelope = decode_line(stored.line)
     return HistoryEntry(
         position=stored.position,
         at=rfc3339_micro(stored.at),
         type=stored.type,
         summary=summary,
+        reason=reason or UNSET,
         writer=writer,
         actor=envelope.actor,
         cause=envelope.cause,

@@ -249,7 +249,7 @@ class ObservedChange(NamedTuple):
     `holds` is True if the change can block the job. `said` is a key for merging repeated changes, also across
     Pods; it is empty for lifecycle steps such as a suspension. `is_noise` is True if only counters changed.
     For a job or a Workload, `predicate` is `text` without the object's name, and `end_quote` is what its
-    controller says about its end.
+    controller says about its end. `reason` is the word that the quoted program gives, such as `FailedMount`.
     """
 
     text: str
@@ -261,6 +261,7 @@ class ObservedChange(NamedTuple):
     pod_problems: frozenset[PodProblem] = frozenset()
     predicate: str = ""
     end_quote: str = ""
+    reason: str = ""
 
 
 class ObservedChangeDescriber:
@@ -309,7 +310,7 @@ class ObservedChangeDescriber:
             of = self._suffix_naming_other_object(Ref(about["kind"], ref.namespace, about["name"]))
             text = f"{manifest['by'] or 'an Event'} says{of}: {words}"
             may_block = about.get("uid") not in self._deleted_uids and "isNote" not in manifest
-            return ObservedChange(text, may_block, (about["kind"], words))
+            return ObservedChange(text, may_block, (about["kind"], words), reason=manifest["reason"])
         if payload.kind == POD_STATUS.name and has_only_conditions(manifest["status"]):
             words = "; ".join(map(_describe_condition, manifest["status"]["conditions"]))
             pod = self._format_ref(Ref("Pod", ref.namespace, ref.name))
@@ -322,9 +323,8 @@ class ObservedChangeDescriber:
             problems = frozenset(problem for problem, _ in described)
             words = "; ".join(text for _, text in described)
             of = self._suffix_naming_other_object(Ref("Pod", ref.namespace, ref.name))
-            return ObservedChange(
-                f"kubelet says{of}: {words}", True, (POD_STATUS.name, words), pod_problems=problems
-            )
+            text, reason = f"kubelet says{of}: {words}", _main_reason_in(manifest["status"])
+            return ObservedChange(text, True, (POD_STATUS.name, words), pod_problems=problems, reason=reason)
         if payload.kind == KUEUE_WORKLOAD.name and (
             steps := self._admissions.describe_new_steps(payload, manifest, stored)
         ):
@@ -368,6 +368,7 @@ class ObservedChangeDescriber:
             bool(facts.suspended or facts.failed),
             turn=_lifecycle_change_between(before, facts),
             end_quote=f"{end.reason}: {end.message}" if end else "",
+            reason=end.reason if end and not (before and before.has_ended) else "",
         )
 
     def _format_ref(self, ref: Ref) -> str:
@@ -415,6 +416,17 @@ def _describe_job_end(how: str, said: Quoted) -> str:
 def _describe_condition(condition: Mapping[str, Any]) -> str:
     parts = (f"{condition.get('type')}={condition.get('status')}", condition.get("message"))
     return ": ".join(filter(None, parts))
+
+
+def _main_reason_in(status: Mapping[str, Any]) -> str:
+    """Return `Failed` for a failed Pod, or else why the first of its blocked containers waits."""
+    if status.get("phase") == "Failed":
+        return "Failed"
+    for container in (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())):
+        waiting = (container.get("state") or {}).get("waiting") or {}
+        if waiting.get("reason") not in _NORMAL_WAIT_REASONS:
+            return str(waiting["reason"])
+    return ""
 
 
 def _describe_pod_problems(status: Mapping[str, Any]) -> Iterator[tuple[PodProblem, str]]:

@@ -1,7 +1,6 @@
 """The answer of `whatif`, as its JSON has it."""
 
 from collections.abc import Mapping
-from typing import NamedTuple
 
 from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
@@ -60,19 +59,13 @@ class ComparedWithLog(WhatIfPart, frozen=True, kw_only=True):
     """The Pods that the scheduler of a record preempted, and that keep running in one of the forks."""
 
 
-class ChangedObject(NamedTuple):
-    """An item of `WhatIf.changes`. Its text is a format that clients read, and no sentence to reword."""
+class ChangedObject(WhatIfPart, frozen=True, kw_only=True):
+    """What the change does to one object."""
 
     subject: str
+    """The object, such as `Node/n1`."""
     change: str
-
-    def __str__(self) -> str:
-        return f"{self.subject} {self.change}"
-
-    @classmethod
-    def parse(cls, text: str) -> "ChangedObject":
-        subject, _, change = text.rpartition(" ")
-        return cls(subject, change)
+    """One word, such as `created`, `unchanged` or `drained`."""
 
 
 class WhatIf(WhatIfPart, frozen=True, kw_only=True):
@@ -88,6 +81,8 @@ class WhatIf(WhatIfPart, frozen=True, kw_only=True):
     """The position of the damaged event before which the simulation ends. Left out if there is none."""
     changes: tuple[str, ...]
     """What the change does to each object: its subject, a space and one word, such as `Node/n1 drained`."""
+    changed_objects: tuple[ChangedObject, ...] = ()
+    """The items of `changes`, in parts."""
     recorded: ComparedWithLog | None
     """How the unchanged fork compares with the log. None for a fork of the current state."""
     compared: int
@@ -136,10 +131,6 @@ class WhatIf(WhatIfPart, frozen=True, kw_only=True):
     """Sentences about how the simulation may differ from the cluster. Left out if there are none."""
     cannot_tell: str | UnsetType = UNSET
     """Why the simulation does not show which jobs the change affects. Left out if it does."""
-
-    @property
-    def changed_objects(self) -> list[ChangedObject]:
-        return list(map(ChangedObject.parse, self.changes))
 
     @property
     def same(self) -> bool:

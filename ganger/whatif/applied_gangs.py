@@ -7,7 +7,6 @@ from ganger.domain.events.envelope import USER
 from ganger.domain.kube.kinds import POD, Kind
 from ganger.domain.kube.resources import parse_amounts
 from ganger.domain.state.state import State
-from ganger.interpreting.admission.admit import UNKNOWN_FIELD
 from ganger.interpreting.workloads.gang_systems.kueue import Kueue
 from ganger.interpreting.workloads.gang_systems.registry import adapter_for_kind
 from ganger.interpreting.workloads.gang_systems.volcano import filter_pod_requests
@@ -72,8 +71,7 @@ def doubts_by_namespace(state: State, outcomes: Iterable[RequestOutcome]) -> dic
     doubts: dict[str, str] = {}
     for each in outcomes:
         namespace, _, name = each.key.rpartition("/")
-        unknown = (one for one in each.warnings if one.startswith(f'{UNKNOWN_FIELD}"spec.'))
-        paths = [one.removeprefix(UNKNOWN_FIELD).strip('"') for one in unknown]
+        paths = [path for path in each.unknown_fields if path.startswith("spec.")]
         if is_third_party_pod_group(each.object or {}):
             paths += unchecked_paths_of_applied_group(state, each)
         if paths and each.kind is not POD:

@@ -166,6 +166,7 @@ class Submission(NamedTuple):
         if case is not None and not doubt:
             doubt = describe_unread_gang(case) or describe_applied_copy(case)
         untested = (replace(one, commands=()) for each in self.dry_run.refusals for one in each.remedies)
+        absent = _all_that_is_absent(findings)
         job = SubmittedJob(
             kind=self.ref.kind,
             namespace=self.ref.namespace,
@@ -176,7 +177,8 @@ class Submission(NamedTuple):
             assumed=self.assumed,
             would_help=render_remedies(untested, audience),
             warnings=self.dry_run.notes,
-            lacks=_all_that_is_absent(findings) or UNSET,
+            lacks=tuple(map(str, absent)) or UNSET,
+            absent=absent or UNSET,
         )
         return job if complete else job.with_deadline_exceeded()
 
@@ -194,19 +196,19 @@ def _has_unplaced_gang(case: Case, placed: Container[str]) -> bool:
     return any(each.key in waiting and each.policy == "gang" and not each.foreign for each in case.job.groups)
 
 
-def _all_that_is_absent(findings: Iterable[Finding]) -> tuple[str, ...]:
+def _all_that_is_absent(findings: Iterable[Finding]) -> tuple[AbsentThing, ...]:
     """Return the missing objects and resources that stop a job; empty if it has another cause too."""
     causes = [each for each in findings if each.needs_change]
     codes = {each.code for each in causes}
     absent: list[AbsentThing] = []
     for cause in causes:
         if cause.absent:
-            absent += (AbsentThing(each.kind, each.name) for each in cause.absent)
+            absent += (AbsentThing(kind=each.kind, name=each.name) for each in cause.absent)
         elif cause.code == Code.SCHEDULING_RESOURCE_ABSENT:
-            absent.append(AbsentThing("resource", str(cause.resource)))
+            absent.append(AbsentThing(kind="resource", name=str(cause.resource)))
         elif codes.isdisjoint(cause.repeats):
             return ()
-    return tuple(map(str, dict.fromkeys(absent)))
+    return tuple(dict.fromkeys(absent))
 
 
 def submit_changed_jobs(

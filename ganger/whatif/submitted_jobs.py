@@ -1,7 +1,7 @@
 """The answer of `whatif` for a job among the manifests of its change."""
 
 from collections.abc import Mapping
-from typing import Final, NamedTuple
+from typing import Final
 
 from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
@@ -29,19 +29,16 @@ NOT_ASKED: Final = DryRun()
 STOPPED_BY_DEADLINE: Final = "the deadline stopped the simulation before an answer"
 
 
-class AbsentThing(NamedTuple):
-    """An item of `SubmittedJob.lacks`. Its text is a format that clients read, and no sentence to reword."""
+class AbsentThing(WhatIfPart, frozen=True, kw_only=True):
+    """An object or a resource that a job needs, and that the cluster lacks."""
 
     kind: str
+    """The kind of the object, or `resource`."""
     name: str
+    """Its name, such as `gpu`."""
 
     def __str__(self) -> str:
         return f"{self.kind} {self.name}"
-
-    @classmethod
-    def parse(cls, text: str) -> "AbsentThing":
-        kind, _, name = text.partition(" ")
-        return cls(kind, name)
 
 
 class SubmittedJob(WhatIfPart, frozen=True, kw_only=True):
@@ -74,6 +71,8 @@ class SubmittedJob(WhatIfPart, frozen=True, kw_only=True):
     """Warnings about its manifest."""
     lacks: tuple[str, ...] | UnsetType = UNSET
     """The missing objects or resources, such as `DeviceClass gpu`. Left out unless only these stop it."""
+    absent: tuple[AbsentThing, ...] | UnsetType = UNSET
+    """The items of `lacks`, in parts."""
 
     @property
     def subject(self) -> str:

@@ -170,12 +170,14 @@ def whatif(
     job_of = map_entities_to_jobs({*compared, *unaffected}, forks)
     ended = jobs_ended_for_good(differences, evicted := drained.evicted if drained else (), without)
     assumed = _assumptions(outcomes, differences, forks, has_later_admissions=bool(kueue and recorded))
+    objects = tuple(map(_changed_object, outcomes))
     answer = WhatIf(
         fork=LogMoment(position=moment.position, time=rfc3339_micro(start)),
         until=rfc3339_micro(max(fork.clock.now() for fork in forks)),
         complete=complete and damage is None,
         damaged_at=UNSET if damage is None else damage.position,
-        changes=tuple(_describe_request_outcome(outcome) for outcome in outcomes),
+        changes=tuple(f"{each.subject} {each.change}" for each in objects),
+        changed_objects=objects,
         recorded=recorded,
         compared=len(compared) + len(superseded),
         differences=tuple(differences),
@@ -349,9 +351,9 @@ def _validate_new_stream_name(parent: Cluster, name: str) -> None:
         raise StreamNotEmpty(name, position, advice="use another name for `save`")
 
 
-def _describe_request_outcome(outcome: RequestOutcome) -> str:
+def _changed_object(outcome: RequestOutcome) -> ChangedObject:
     subject = f"{outcome.kind.name}/{outcome.key}" if outcome.key else outcome.kind.name
-    return str(ChangedObject(subject, outcome.change))
+    return ChangedObject(subject=subject, change=outcome.change)
 
 
 def _outcome_differences(

@@ -52,6 +52,7 @@ class RequestOutcome(msgspec.Struct, frozen=True):
     change: str
     object: dict[str, Any] | None
     warnings: tuple[str, ...] = ()
+    unknown_fields: tuple[str, ...] = ()
 
 
 class Request(msgspec.Struct, Generic[Result], frozen=True):
@@ -407,7 +408,9 @@ class Batch:
             self.add_event(_added_or_updated_payload(kind, suffix, key, admitted.object), admitted.object)
             if kind is POD:
                 self._finish_deleting_group_of(admitted.object)
-        return RequestOutcome(kind, key, admitted.change, admitted.object, admitted.warnings)
+        return RequestOutcome(
+            kind, key, admitted.change, admitted.object, admitted.warnings, admitted.unknown_fields
+        )
 
     def _add_removal(self, removal: Removal) -> RequestOutcome:
         """Add the events for a deletion. The object stays terminating if `removal` still has a manifest."""

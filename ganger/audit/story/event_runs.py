@@ -31,9 +31,9 @@ from ganger.history.read_object_changes import (
 )
 from ganger.history.updates import ObjectVersions
 from ganger.interpreting.describing.event_summaries import (
-    OUTCOME_LABELS,
     describe_advice,
     describe_attempt_result,
+    reason_of_decision,
     summarize_event,
 )
 from ganger.interpreting.describing.rejection_reasons import (
@@ -166,9 +166,7 @@ class EventRun:
     @property
     def refusal_reason(self) -> str:
         """Return the scheduler's reason, such as `Unschedulable`; empty for other kinds of event."""
-        if isinstance(first := self.payloads[0], ev.GroupAttempted):
-            return OUTCOME_LABELS.get(first.outcome, "")
-        return first.reason if isinstance(first, ev.VerdictObserved) else ""
+        return reason_of_decision(self.payloads[0])
 
     @property
     def lifecycle_change(self) -> LifecycleChange | None:
@@ -237,12 +235,19 @@ class EventRun:
     def _pod_updates(self) -> list[ev.PodUpdated]:
         return [each for each in self.payloads if isinstance(each, ev.PodUpdated)]
 
-    def describe(self, subject: str, sees: Callable[[str], bool]) -> str:
-        """Summarize the events in one line; only as a count if the user may not see their objects."""
-        first = self.payloads[0]
+    def _is_seen(self, subject: str, sees: Callable[[str], bool]) -> bool:
         about = {name for payload in self.payloads for name in ev.subjects_of_event(payload)}
         by = {each.preemptor for each in self.payloads if isinstance(each, ev.PodEvicted)}
-        is_seen = all(map(sees, (about | by) - {subject}))
+        return all(map(sees, (about | by) - {subject}))
+
+    def described_reason(self, subject: str, sees: Callable[[str], bool]) -> str:
+        """Return the outcome or reason that `describe` names; empty if it names none."""
+        reason = self.refusal_reason if self.change is None else self.change.reason
+        return reason if reason and self._is_seen(subject, sees) else ""
+
+    def describe(self, subject: str, sees: Callable[[str], bool]) -> str:
+        """Summarize the events in one line; only as a count if the user may not see their objects."""
+        first, is_seen = self.payloads[0], self._is_seen(subject, sees)
         if self.spared:
             return self._describe_cancelled_eviction(self._nodes_or_cause_clause() if is_seen else "")
         if not is_seen:

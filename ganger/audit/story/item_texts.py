@@ -87,6 +87,7 @@ class _ItemWriter:
             text=_join_clauses(first_line, further_lines),
             lines=tuple(texts) if further_lines else UNSET,
             kinds=tuple(line.kind for line in lines),
+            reason=self._quoted_reason() or UNSET,
             brief_wait=self._brief_wait(summary) or UNSET,
             uid=self._life.uid,
             message=self._message_about_nodes(),
@@ -95,6 +96,12 @@ class _ItemWriter:
             if findings is None
             else tuple(render_finding(each, self._audience) for each in findings),
         )
+
+    def _quoted_reason(self) -> str:
+        """The first line of a wait quotes its event only for lack of a cause."""
+        if self._shown is None or (self._step.wait is not None and self._writers[0].cause):
+            return ""
+        return self._shown.described_reason(self._past.excerpt.ref.subject, self._audience.sees)
 
     def _event_lines(self) -> Iterator[StoryLine]:
         if self._shown is not None and self._step.wait is None:

@@ -64,6 +64,8 @@ class StoryItem(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """How many events the item summarizes. 0 for a wait that began without an event of the job."""
     text: str
     """What happened, in words."""
+    reason: str | UnsetType = UNSET
+    """The outcome or reason in its first line, such as `Unschedulable`. Left out if there is none."""
     lines: tuple[str, ...] | UnsetType = UNSET
     """The facts of `text`, one by one. Left out if it has only one."""
     kinds: tuple[LineKind, ...] = (LineKind.EVENT,)

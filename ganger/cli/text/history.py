@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable
 
+from msgspec import UnsetType
 from rich.text import Text
 
 from ganger.audit.story.items import StoryPage
@@ -43,7 +44,7 @@ def render_story(job: Ref, story: StoryPage, *, wide: bool = False, screen: Scre
         time = item.time if wide else truncate_to_seconds(item.time)
         first, *facts = (line.text for line in lines)
         head, *rest = wrap_lines(first, width, hang=4)
-        rows.append([str(item.position), (time, FAINT), str(item.count), _coloured_summary_cell(head)])
+        rows.append([str(item.position), (time, FAINT), str(item.count), (head, _colour_of(item.reason))])
         rest += (f"  {line}" for fact in facts for line in wrap_lines(fact, width - 2, hang=2))
         rows += (["", "", "", line] for line in rest)
     page = TextLines(screen)
@@ -61,9 +62,11 @@ def _entry_row(entry: HistoryEntry, *, wide: bool) -> list[Cell]:
     cells.append(entry.type)
     if wide:
         cells += [entry.actor, "" if entry.cause is None else str(entry.cause)]
-    return [*cells, _coloured_summary_cell(entry.summary_with_writer)]
+    return [*cells, (entry.summary_with_writer, _colour_of(entry.reason))]
 
 
-def _coloured_summary_cell(summary: str) -> Cell:
-    named = (style for word, style in STATUS_COLOURS.items() if f": {word}" in summary)
-    return summary, next(named, "")
+def _colour_of(reason: str | UnsetType) -> str:
+    """A reason such as `FailedMount` has the colour of the status with which it begins."""
+    return next(
+        (style for status, style in STATUS_COLOURS.items() if reason and reason.startswith(status)), ""
+    )

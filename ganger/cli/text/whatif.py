@@ -121,7 +121,7 @@ def _add_count_of_waiting_jobs(page: TextLines, result: WhatIf) -> None:
 def _only_adds_starting_jobs(found: WhatIf) -> bool:
     """Return True if the effects on other jobs are certain, and come from submitted jobs that start."""
     kinds = {job.kind for job in found.submitted} | {POD_GROUP, COMPOSITE}
-    is_own = all(
+    is_own = bool(found.changed_objects) and all(
         each.subject.partition("/")[0] in kinds and each.change == "created" for each in found.changed_objects
     )
     return is_own and found.complete and all(job.starts for job in found.submitted)

@@ -7,7 +7,7 @@ come before validation. The caller passes time and uid.
 
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import chain
-from typing import Any, Literal, Protocol
+from typing import Any, Literal, NamedTuple, Protocol
 
 import msgspec
 
@@ -29,7 +29,6 @@ from ganger.interpreting.admission.claims.other_writers import OtherObjects
 from ganger.interpreting.admission.faults import faults_to_report, invalid_object_error
 from ganger.interpreting.admission.rules_by_kind import RULES, rules_in_version
 
-UNKNOWN_FIELD = "unknown field "
 """The beginning of the warning for a field that Kubernetes does not have."""
 
 Change = Literal["created", "configured", "unchanged"]
@@ -58,10 +57,11 @@ class AdmissionView(OtherObjects, Protocol):
         """Whether a group has the CompositePodGroup with this key as its parent."""
 
 
-class Admitted(msgspec.Struct, frozen=True, kw_only=True):
+class Admitted(msgspec.Struct, frozen=True):
     """An admitted object: complete, with defaults and canonical quantities.
 
     `gone`: the update removed the last finalizer of an object that is being deleted, which deletes it.
+    `unknown_fields`: the paths of the request's fields that its kind lacks. Each has one of the `warnings`.
     """
 
     kind: Kind
@@ -69,7 +69,13 @@ class Admitted(msgspec.Struct, frozen=True, kw_only=True):
     object: dict[str, Any]
     change: Change
     warnings: tuple[str, ...]
+    unknown_fields: tuple[str, ...]
     gone: bool = False
+
+
+class _FieldWarnings(NamedTuple):
+    warnings: tuple[str, ...]
+    unknown_fields: tuple[str, ...]
 
 
 def create(
@@ -182,13 +188,7 @@ def _admit_decoded_create(
     if decoded.api_version != kind.api_version:
         decoded.api_version = kind.api_version
     complete = decoded.dump()
-    return Admitted(
-        kind=kind,
-        key=key,
-        object=complete,
-        change="created",
-        warnings=_field_warnings(kind, decoded, complete),
-    )
+    return Admitted(kind, key, complete, "created", *_field_warnings(kind, decoded, complete))
 
 
 def _admit_decoded_update(
@@ -225,7 +225,7 @@ def _build_update_result(
     decoded: Object,
     old: Object,
     stored: Mapping[str, Any],
-    warnings: tuple[str, ...],
+    warnings: _FieldWarnings,
 ) -> Admitted:
     decoded.api_version = kind.api_version
     complete = decoded.dump()
@@ -233,7 +233,7 @@ def _build_update_result(
         complete["metadata"]["generation"] = (old.meta.generation or 0) + 1
     change: Change = "unchanged" if complete == old.dump() else "configured"
     gone = change == "configured" and _update_finishes_deletion(world, kind, key, decoded, old)
-    return Admitted(kind=kind, key=key, object=complete, change=change, warnings=warnings, gone=gone)
+    return Admitted(kind, key, complete, change, *warnings, gone=gone)
 
 
 def _update_finishes_deletion(
@@ -338,9 +338,14 @@ def _raise_if_invalid(kind: Kind, metadata: ObjectMeta, faults: Iterable[FieldEr
         raise invalid_object_error(kind, metadata.name or "", reported)
 
 
-def _field_warnings(kind: Kind, decoded: Struct, complete: Mapping[str, Any]) -> tuple[str, ...]:
-    unknown = [f'{UNKNOWN_FIELD}"{path}"' for path in sorted(unknown_field_paths(decoded))]
-    return (*unknown, *_ignored_field_warnings(kind, complete))
+def describe_unknown_field(path: str) -> str:
+    return f'unknown field "{path}"'
+
+
+def _field_warnings(kind: Kind, decoded: Struct, complete: Mapping[str, Any]) -> _FieldWarnings:
+    unknown = tuple(sorted(unknown_field_paths(decoded)))
+    warnings = (*map(describe_unknown_field, unknown), *_ignored_field_warnings(kind, complete))
+    return _FieldWarnings(warnings, unknown)
 
 
 def _ignored_field_warnings(kind: Kind, manifest: Mapping[str, Any]) -> Iterator[str]:

@@ -1,7 +1,7 @@
 """The one wording of a change, for `history`, `diff`, the page and `why`: the field, before and after."""
 
 from collections.abc import Sequence
-from typing import Any, Final, assert_never
+from typing import Any, Final, NamedTuple, assert_never
 
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP
 from ganger.domain.kube.taints import format_taint, parse_taint
@@ -23,37 +23,49 @@ _CORDON: Final = ("spec", "unschedulable")
 _CORDON_TAINT: Final = ListItem((("key", "node.kubernetes.io/unschedulable"), ("effect", "NoSchedule")))
 
 
-def describe_action(change: Change) -> str:
+class Predicate(NamedTuple):
+    """What an object did. The verb is apart, so that it can take the plural or be shared with a neighbour."""
+
+    verb: str
+    rest: str = ""
+
+    def __str__(self) -> str:
+        return " ".join(filter(None, self))
+
+
+def describe_action(change: Change) -> Predicate:
     """Return what an object did, to follow its name. A job's difference from its last run is a sentence."""
     match change.action:
         case Action.CREATED | Action.DELETED:
-            return f"was {change.action}"
+            return Predicate("was", change.action.value)
         case Action.UPDATED:
-            return describe_field(change.kind, change.fields[0]) if change.fields else "changed"
+            return describe_field(change.kind, change.fields[0]) if change.fields else Predicate("changed")
         case Action.GREW if change.enlarges_pods:
             field = change.fields[0]
-            return f"went from {field.before} to {field.after} {field.path[-1]} per Pod"
+            return Predicate("went", f"from {field.before} to {field.after} {field.path[-1]} per Pod")
         case Action.GREW if change.ref.kind == "Pod":
-            return "was created"
+            return Predicate("was", "created")
         case Action.GREW:
             pods = count_noun(
                 change.pods_before + len(change.pods) if change.pods else change.pods_after, "Pod"
             )
             # The event is a creation or an edit. The Pods may have started much later.
             is_new_gang = change.kind in (POD_GROUP.name, COMPOSITE_POD_GROUP.name) and not change.pods_before
-            return f"had {pods} created" if is_new_gang else f"grew from {change.pods_before} to {pods}"
+            if is_new_gang:
+                return Predicate("had", f"{pods} created")
+            return Predicate("grew", f"from {change.pods_before} to {pods}")
         case Action.ROLLED_OUT:
             return _describe_rollout(change)
         case Action.RESUBMITTED:
             run = "its last good run" if change.is_last_run_good else "its last run"
-            return f"{run} {_compare_with_last_run(change.fields[0])}"
+            return Predicate("", f"{run} {_compare_with_last_run(change.fields[0])}")
         case unknown:
             assert_never(unknown)
 
 
-def _describe_rollout(change: Change) -> str:
+def _describe_rollout(change: Change) -> Predicate:
     differences = [_describe_new_value(field) for field in change.fields]
-    return f"rolled out new Pods with {first_few(differences)}" if differences else "rolled out new Pods"
+    return Predicate("rolled out", f"new Pods with {first_few(differences)}" if differences else "new Pods")
 
 
 def _describe_new_value(field: FieldChange) -> str:
@@ -94,7 +106,7 @@ def _name_in_job(path: FieldPath) -> str:
 
 def describe_fields(kind: str, fields: Sequence[FieldChange]) -> str:
     """Describe the fields of one update in one line, without the object's name; "" if there are none."""
-    texts = [describe_field(kind, field) for field in without_implied_fields(fields)]
+    texts = [str(describe_field(kind, field)) for field in without_implied_fields(fields)]
     if len(texts) > _MOST_FIELDS:
         texts[_MOST_FIELDS:] = [f"changed {count_noun(len(texts) - _MOST_FIELDS, 'more field')}"]
     return "; ".join(texts)
@@ -109,35 +121,35 @@ def without_implied_fields(fields: Sequence[FieldChange]) -> list[FieldChange]:
     return [field for field in fields if field.path not in implied]
 
 
-def describe_field(kind: str, field: FieldChange) -> str:
+def describe_field(kind: str, field: FieldChange) -> Predicate:
     """Return what an object did, to follow its name: `was cordoned`, `lost the label pool=train`."""
     if kind == SCHEDULER_CONFIGURATION and (text := _describe_switched_plugin(field)):
         return text
     if kind == "Node" and (text := _describe_node_field(field)):
         return text
     if field.path == traits_of(kind).edit_sign:
-        return "was edited"
+        return Predicate("was", "edited")
     before = format_value(field.before)
     after = format_value(field.after)
     match field.path:
         case ("metadata", "labels", str(key)):
             return _describe_entry("label", field, f"{key}={field.before}", f"{key}={field.after}")
         case ("metadata", "deletionTimestamp") if field.after is not None:
-            return (
-                "was marked for deletion" if field.before is None else "got a new deadline for its deletion"
-            )
+            if field.before is None:
+                return Predicate("was", "marked for deletion")
+            return Predicate("got", "a new deadline for its deletion")
         case (*_, "gang", "minCount" | "minGroupCount" as minimum):
-            return f"went from a {minimum} of {before} to {after}"
+            return Predicate("went", f"from a {minimum} of {before} to {after}")
         case ("spec", "claimRef"):
-            return "was freed of its claim" if field.after is None else "was reserved for a claim"
+            return Predicate("was", "freed of its claim" if field.after is None else "reserved for a claim")
         case ("spec", "drivers", ListItem() as driver, "allocatable", "count"):
-            return f"{_describe_amount('limit', 'volumes', field)} of the driver {_item_name(driver)}"
+            return _describe_amount("limit", f"volumes of the driver {_item_name(driver)}", field)
         case ("spec", "hard", str(resource)):
             return _describe_amount("limit", resource, field)
         case (*_, "flavors", ListItem() as flavor, "resources", ListItem() as item, str(quota)) if (
             quota in QUOTA_FIELDS
         ):
-            return f"{_describe_amount(quota, _item_name(item), field)} in flavor {_item_name(flavor)}"
+            return _describe_amount(quota, f"{_item_name(item)} in flavor {_item_name(flavor)}", field)
         case (
             *_,
             "flavors" | "devices" | "drivers" | "schedulingGates" | "webhooks" as items,
@@ -149,39 +161,39 @@ def describe_field(kind: str, field: FieldChange) -> str:
             return _describe_by_path(field, before, after)
 
 
-def _describe_by_path(field: FieldChange, before: str, after: str) -> str:
+def _describe_by_path(field: FieldChange, before: str, after: str) -> Predicate:
     name = field_name(field.path)
     if field.before is None:
-        return f"got {name}: {after}"
+        return Predicate("got", f"{name}: {after}")
     if field.after is None:
-        return f"lost {name}, which was {before}"
-    return f"changed {name}" if before == after else f"changed {name} from {before} to {after}"
+        return Predicate("lost", f"{name}, which was {before}")
+    return Predicate("changed", name if before == after else f"{name} from {before} to {after}")
 
 
-def _describe_switched_plugin(field: FieldChange) -> str | None:
+def _describe_switched_plugin(field: FieldChange) -> Predicate | None:
     """Return the same words for a plugin that joins the list `enabled`, and one that leaves `disabled`."""
     match field.path:
         case (*_, "plugins", str(point), "enabled" | "disabled" as state, ListItem() as plugin):
             is_enabled = (state == "enabled") == (field.before is None)
             verb = "enabled" if is_enabled else "disabled"
-            return f"{verb} the {point} plugin {dict(plugin.identity)['name']}"
+            return Predicate(verb, f"the {point} plugin {dict(plugin.identity)['name']}")
         case _:
             return None
 
 
-def _describe_node_field(field: FieldChange) -> str | None:
+def _describe_node_field(field: FieldChange) -> Predicate | None:
     match field.path:
         case ("spec", "unschedulable"):
-            return "was cordoned" if field.after else "was uncordoned"
+            return Predicate("was", "cordoned" if field.after else "uncordoned")
         case ("spec", "taints", ListItem()):
             taint = format_taint(parse_taint(field.after or field.before))
             return _describe_entry("taint", field, taint, taint)
         case ("spec", "taints", ListItem(identity), "value"):
             before = format_taint(parse_taint(dict(identity, value=field.before)))
             after = format_taint(parse_taint(dict(identity, value=field.after)))
-            return f"went from the taint {before} to {after}"
+            return Predicate("went", f"from the taint {before} to {after}")
         case ("status", "allocatable", str(resource)):
-            return f"went from {field.before or 0} to {field.after or 0} allocatable {resource}"
+            return Predicate("went", f"from {field.before or 0} to {field.after or 0} allocatable {resource}")
         case ("status", "capacity", str(resource)):
             return _describe_amount("capacity", resource, field)
         case ("status", "conditions", ListItem() as condition):
@@ -192,34 +204,34 @@ def _describe_node_field(field: FieldChange) -> str | None:
             return None
 
 
-def _describe_condition(name: str, status: str | None) -> str:
+def _describe_condition(name: str, status: str | None) -> Predicate:
     match name, status:
         case "Ready", "True":
-            return "became Ready"
+            return Predicate("became", "Ready")
         case "Ready", "False":
-            return "became NotReady"
+            return Predicate("became", "NotReady")
         case "Ready", "Unknown":
-            return "stopped reporting, and became NotReady"
+            return Predicate("stopped", "reporting, and became NotReady")
         case _, None:
-            return f"lost the condition {name}"
+            return Predicate("lost", f"the condition {name}")
         case _:
-            return f"got the condition {name}={status}"
+            return Predicate("got", f"the condition {name}={status}")
 
 
-def _describe_entry(noun: str, field: FieldChange, before: str, after: str) -> str:
+def _describe_entry(noun: str, field: FieldChange, before: str, after: str) -> Predicate:
     if field.before is None:
-        return f"got the {noun} {after}"
+        return Predicate("got", f"the {noun} {after}")
     if field.after is None:
-        return f"lost the {noun} {before}"
-    return f"went from {before} to {after}"
+        return Predicate("lost", f"the {noun} {before}")
+    return Predicate("went", f"from {before} to {after}")
 
 
-def _describe_amount(noun: str, resource: str, field: FieldChange) -> str:
+def _describe_amount(noun: str, resource: str, field: FieldChange) -> Predicate:
     if field.before is None:
-        return f"got a {noun} of {field.after} {resource}"
+        return Predicate("got", f"a {noun} of {field.after} {resource}")
     if field.after is None:
-        return f"lost the {noun} of {field.before} {resource}"
-    return f"went from a {noun} of {field.before} to {field.after} {resource}"
+        return Predicate("lost", f"the {noun} of {field.before} {resource}")
+    return Predicate("went", f"from a {noun} of {field.before} to {field.after} {resource}")
 
 
 def field_name(path: FieldPath) -> str:

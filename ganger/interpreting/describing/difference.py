@@ -180,7 +180,7 @@ def _describe_updates(
     for key in keys:
         fields = changed_fields(kind, manifests[old[key].manifest], manifests[new[key].manifest])
         shown = (field for field in without_implied_fields(fields) if field.path not in _PATHS_OF_FACETS)
-        updates[key] = tuple(describe_field(kind, field) for field in shown)
+        updates[key] = tuple(str(describe_field(kind, field)) for field in shown)
     return updates
 
 
@@ -213,7 +213,7 @@ def _diff_read_object(
         object=subject,
         change="changed" if old.uid == new.uid else "replaced",
         fields=_field_changes(had, has),
-        descriptions=tuple(describe_field(kind, field) for field in fields),
+        descriptions=tuple(str(describe_field(kind, field)) for field in fields),
     )
 
 

@@ -103,6 +103,13 @@ def summarize_event(
             )
 
 
+def reason_of_decision(payload: ev.Payload) -> str:
+    """Return a scheduler's word for its attempt or verdict, such as `Unschedulable`; "" for other events."""
+    if isinstance(payload, ev.GroupAttempted):
+        return OUTCOME_LABELS.get(payload.outcome, "")
+    return payload.reason if isinstance(payload, ev.VerdictObserved) else ""
+
+
 def _describe_verdict(verdict: ev.VerdictObserved, subject: str) -> str:
     kind, _, key = verdict.subject.partition("/")
     text = ": ".join(filter(None, (verdict.reason, verdict.message)))

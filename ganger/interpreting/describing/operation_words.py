@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.phrase import Phrase, Private, Ref, RefList
 from ganger.domain.kube.wording import compress_names, count_noun, first_few
-from ganger.interpreting.describing.change_words import describe_action, describe_field, field_name
+from ganger.interpreting.describing.change_words import Predicate, describe_action, describe_field, field_name
 from ganger.interpreting.describing.operations import (
     OutageStage,
     grouped,
@@ -22,11 +22,11 @@ from ganger.interpreting.findings.changes import SCHEDULER_CONFIGURATION, Action
 
 _MOST_FIELDS: Final = 3
 _STAGE_WORDS: Final = {
-    OutageStage.CORDON: "was cordoned",
-    OutageStage.SCALE_DOWN: "was marked for removal by an autoscaler",
-    OutageStage.FAILURE: "became NotReady",
-    OutageStage.DELETION_MARK: "was marked for deletion",
-    OutageStage.DELETION: "was deleted",
+    OutageStage.CORDON: Predicate("was", "cordoned"),
+    OutageStage.SCALE_DOWN: Predicate("was", "marked for removal by an autoscaler"),
+    OutageStage.FAILURE: Predicate("became", "NotReady"),
+    OutageStage.DELETION_MARK: Predicate("was", "marked for deletion"),
+    OutageStage.DELETION: Predicate("was", "deleted"),
 }
 
 
@@ -38,7 +38,7 @@ def describe_operation(operation: Operation, *, names_job: bool = True) -> Phras
     first = operation.changes[0]
     refs = tuple(sorted({each.ref for each in operation.changes}))
     if first.action is Action.RESUBMITTED:
-        differences = "; ".join(map(describe_action, operation.changes))
+        differences = "; ".join(str(describe_action(each)) for each in operation.changes)
         named = (first.ref, " was changed", Private(first.ref, f": {differences}", ""))
         return named if names_job else (differences,)
     if outage_stage(first):
@@ -90,7 +90,7 @@ def _list_nodes(names: Iterable[str]) -> str:
 
 def _describe_outage(operation: Operation, nodes: int) -> str:
     """Name the stages that all nodes went through, and then count the nodes of each further stage."""
-    by_nodes: dict[frozenset[Ref], list[str]] = defaultdict(list)
+    by_nodes: dict[frozenset[Ref], list[Predicate]] = defaultdict(list)
     deleted = {each.ref for each in operation.changes if each.action is Action.DELETED}
     outage = [each for each in operation.changes if not (is_deletion_mark(each) and each.ref in deleted)]
     for changes in grouped(_without_shutdowns(outage), outage_stage):
@@ -115,27 +115,27 @@ def _without_shutdowns(outage: Sequence[Change]) -> Sequence[Change]:
     ]
 
 
-def _describe_stage(changes: Sequence[Change], *, was_drained: bool) -> str:
+def _describe_stage(changes: Sequence[Change], *, was_drained: bool) -> Predicate:
     stage = outage_stage(changes[0])
     assert stage is not None
     if stage is OutageStage.CORDON and was_drained:
-        return "was drained"
+        return Predicate("was", "drained")
     first_of_each_node = {each.ref: each for each in reversed(changes)}
     texts = set(map(describe_action, first_of_each_node.values()))
     return texts.pop() if len(texts) == 1 and stage is not OutageStage.SCALE_DOWN else _STAGE_WORDS[stage]
 
 
-def _describe_writes(changes: Sequence[Change]) -> list[str]:
+def _describe_writes(changes: Sequence[Change]) -> list[Predicate]:
     if changes[0].action is not Action.UPDATED:
         return list(dict.fromkeys(map(describe_action, changes)))
     by_field = grouped(changes, lambda change: change.fields[0].path)
     texts = list(dict.fromkeys(map(_describe_field_of_all, by_field[:_MOST_FIELDS])))
     if further := by_field[_MOST_FIELDS:]:
-        texts.append(f"changed {count_noun(len(further), 'more field')}")
+        texts.append(Predicate("changed", count_noun(len(further), "more field")))
     return texts
 
 
-def _describe_field_of_all(changes: Sequence[Change]) -> str:
+def _describe_field_of_all(changes: Sequence[Change]) -> Predicate:
     """Describe the changes of one field, without the values in which they differ."""
     field = changes[0].fields[0]
     has_one_result = all(each.fields[0].after == field.after for each in changes)
@@ -143,29 +143,29 @@ def _describe_field_of_all(changes: Sequence[Change]) -> str:
         return describe_action(changes[0])
     match field.path:
         case ("metadata", "labels", key) if not has_one_result:
-            return f"got new values of the label {key}"
+            return Predicate("got", f"new values of the label {key}")
         case ("metadata", "labels", key) if field.after is None:
-            return f"lost the label {key}"
+            return Predicate("lost", f"the label {key}")
         case ("metadata", "labels", _):
             return describe_field(changes[0].kind, replace(field, before=None))
         case ("status", "allocatable", resource):
-            return f"{'lost' if is_worsening(field) else 'gained'} allocatable {resource}"
+            return Predicate("lost" if is_worsening(field) else "gained", f"allocatable {resource}")
         case _:
-            return f"changed {field_name(field.path)}"
+            return Predicate("changed", field_name(field.path))
 
 
-def _join_predicates(predicates: Sequence[str], objects: int) -> str:
+def _join_predicates(predicates: Sequence[Predicate], objects: int) -> str:
     """Return `were drained and deleted` for `was drained` and `was deleted`."""
     texts = []
     previous = ""
     for predicate in predicates:
-        verb, _, rest = predicate.partition(" ")
+        verb, rest = predicate
         if verb == previous and verb in ("was", "went", "got", "lost"):
             texts.append(rest)
         elif verb == "was" and objects > 1:
             texts.append(f"were {rest}")
         else:
-            texts.append(predicate)
+            texts.append(str(predicate))
         previous = verb
     *leading, last = texts
     return f"{', '.join(leading)} and {last}" if leading else last

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 from ganger.cli.text.whatif_headline import effects_headline
 from ganger.interpreting.describing.figures import LogMoment
 from ganger.whatif.affected_jobs import JobDifference, OutcomeDifference
-from ganger.whatif.answer import WhatIf
+from ganger.whatif.answer import ChangedObject, WhatIf
 from ganger.whatif.forking.outcomes import EntityOutcome
 
 NOW = "2027-01-01T00:00:00.000000Z"
@@ -20,6 +20,9 @@ def affected(name, effect, evicted=0):
 
 def headline(changes, *jobs, complete=True, differences=()):
     simulated = {"fork": LogMoment(position=1, time=NOW), "until": NOW, "recorded": None, "compared": 9}
+    simulated["changed_objects"] = tuple(
+        ChangedObject(subject=subject, change=change) for subject, change in map(str.split, changes)
+    )
     return effects_headline(
         WhatIf(changes=changes, complete=complete, differences=differences, jobs=jobs, **simulated)
     )
@@ -68,3 +71,11 @@ def test_a_change_is_blamed_only_for_the_wait_that_it_causes(effect, without, sa
     difference = OutcomeDifference(entity=job.job, without=without, changed=outcome("Unschedulable", 0))
 
     assert headline(("Node/n1 cordoned",), job, differences=(difference,)) == f"Cordoning node n1 {said}"
+
+
+def test_an_answer_without_the_parts_of_its_changes_has_a_plain_headline():
+    moment, jobs = LogMoment(position=1, time=NOW), (affected("a", "starts"),)
+    fields = {"until": NOW, "complete": True, "recorded": None, "compared": 9, "differences": ()}
+    answer = WhatIf(fork=moment, changes=("Node/n1 created",), jobs=jobs, **fields)
+
+    assert effects_headline(answer) == "The change would let Job ml/a start"

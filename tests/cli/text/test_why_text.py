@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 from rich.console import Console, RenderableType
 
 from ganger.cli.text.history import render_history
@@ -186,6 +187,15 @@ def test_history_matches_golden_text_for_groups_pods_and_nodes(
 ) -> None:
     prepare(live)
     golden(name, plain(render_history(live.history(subject), wide=wide)))
+
+
+def test_history_takes_its_colour_from_the_reason_and_not_from_the_words(live: Live) -> None:
+    rejected(live)
+    created, *_, attempt = live.history("Pod/default/trainer-0")
+    text = render_history([replace(created, summary="got a: Failed"), replace(attempt, summary="no room")])
+
+    red = [text.plain[span.start : span.end].strip() for span in text.spans if span.style == "red"]
+    assert red == ["no room"]
 
 
 def test_why_colours_the_verdict_only_on_a_terminal(live: Live) -> None:
