@@ -114,6 +114,6 @@ def test_the_crash_that_ends_a_job_is_no_wait(tmp_path):
     standing, times = story.summary.splitlines()
     assert standing.startswith("failed: ")
     assert times == "It started at once, and ran for 1m. It was stopped by a failed container once"
-    assert "kubelet says of Pod train-1: Failed; container main ended with exit code 137" in [
-        each.facts[0] for each in story.items
+    assert ("kubelet says of Pod train-1: Failed; container main ended with exit code 137", "Failed") in [
+        (each.facts[0], each.reason) for each in story.items
     ]
