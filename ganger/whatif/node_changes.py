@@ -5,7 +5,7 @@ from functools import partial
 from itertools import count, islice
 from typing import Final, NamedTuple
 
-from ganger.counterfactuals.more_nodes import driver_copy_edits, rewrite_as_new_node
+from ganger.counterfactuals.node_copies import driver_copy_edits, rewrite_as_new_node
 from ganger.domain.errors import BadRequest
 from ganger.domain.events.envelope import USER
 from ganger.domain.kube.kinds import NODE, not_found_error

@@ -283,7 +283,16 @@ def describe_minimum_and_count(state: State, group: Group) -> str:
 
 def finished_members(state: State, group: Group) -> list[Pod]:
     """Return the Pods of a PodGroup that have succeeded or failed."""
-    return [pod for pod in state.pods.values() if pod.group == group.key and pod.terminal]
+    by_group = state.cached(_finished_keys_by_group, state.position, lambda: _finished_keys_by_group(state))
+    return [state.pods[key] for key in by_group.get(group.key, ())]
+
+
+def _finished_keys_by_group(state: State) -> dict[str, list[str]]:
+    by_group: dict[str, list[str]] = {}
+    for pod in state.pods.values():
+        if pod.group is not None and pod.terminal:
+            by_group.setdefault(pod.group, []).append(pod.key)
+    return by_group
 
 
 def describe_missing_pods(min_count: int, members: Members) -> tuple[str, ...]:

@@ -38,6 +38,7 @@ from ganger.trial.admitted_gangs import resolve_pod_priority
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.planned_pods import PlannedJob, is_asked_about_whole_job, plan_job_with_all_pods
+from ganger.why.checks.awaited.ending_jobs import owning_pods
 from ganger.why.checks.submitted_job import case_once_submitted
 from ganger.why.outlook.competing_jobs import (
     CompetingJobs,
@@ -142,8 +143,9 @@ def _with_rival_caveat(
 def _whole_job_of(case: Case, job: Ref) -> Ref:
     """Return the Pod that owns the Pod `job`, as a Spark driver owns its executors; else `job` itself."""
     pod = case.state.pods.get(job.key) if job.kind == POD.name else None
-    owners = () if pod is None else case.makers.owners_of(pod).owners
-    return next((Ref(POD.name, job.namespace, each.name) for each in owners if each.kind == POD.name), job)
+    if pod is not None and (owners := owning_pods(case.makers.owners_of(pod), job.namespace)):
+        return owners[0]
+    return job
 
 
 def _requires_resubmit(remedy: Remedy) -> bool:

@@ -62,13 +62,18 @@ def jobs_of_owning_pods(case: Case) -> list[Ref]:
     below += (OwnerMetadata.from_metadata(each.manifest["metadata"]) for each in whole.parts if each.manifest)
     owning: dict[str, Pod] = {}
     while below:
-        for owner in below.pop().owners:
-            pod = case.state.pods.get(f"{case.ref.namespace}/{owner.name}")
-            if owner.kind == POD.name and pod is not None and pod.key not in owning:
+        for owner in owning_pods(below.pop(), case.ref.namespace):
+            pod = case.state.pods.get(owner.key)
+            if pod is not None and pod.key not in owning:
                 owning[pod.key] = pod
                 below.append(case.makers.owners_of(pod))
     running = (pod for pod in owning.values() if pod.node and not (pod.terminal or pod.deletion))
     return sorted({running_job_of(case, pod) for pod in running})
+
+
+def owning_pods(metadata: OwnerMetadata, namespace: str) -> list[Ref]:
+    """Return the Pods among the direct owners of an object in `namespace`, whether they exist or not."""
+    return [Ref(POD.name, namespace, each.name) for each in metadata.owners if each.kind == POD.name]
 
 
 def latest_end_of(case: Case, ref: Ref) -> int | None:

@@ -133,11 +133,7 @@ class PodsDoNotFitCheck(Check):
             is_unmodelled=analysis.cause is None or analysis.cause.kind is CauseKind.PLUGIN,
         )
         finding = with_cause_of_refusal(case, _with_uncreated_followers_clause(unit, finding), analysis)
-        finding = _with_code_of_obstacle(finding)
-        if finding.code == Code.SCHEDULING_PLUGIN and not case.state.node_records:  # no filter has run
-            finding = replace(
-                finding, code=Code.SCHEDULING_RESOURCES, summary=("there are no nodes",), is_unmodelled=False
-            )
+        finding = _with_code_of_obstacle(case, finding)
         if finding.summary != summary and finding.shortage is None and unit.group is None:
             finding = _with_affected_pods_clause(case, number, finding)
         if code == Code.SCHEDULING_MEMBERS and len({pod.spec.scheduler for pod in unit.pods}) > 1:
@@ -148,8 +144,12 @@ class PodsDoNotFitCheck(Check):
         yield _explain_exclusive_topology(case, unit.pods[0], finding) if unit.pods else finding
 
 
-def _with_code_of_obstacle(finding: Finding) -> Finding:
+def _with_code_of_obstacle(case: Case, finding: Finding) -> Finding:
     """If even empty nodes lack room, the reasons of the attempt do not count: they vary with the load."""
+    if finding.code == Code.SCHEDULING_PLUGIN and not case.state.node_records:  # no filter has run
+        return replace(
+            finding, code=Code.SCHEDULING_RESOURCES, summary=("there are no nodes",), is_unmodelled=False
+        )
     if finding.code in OBSTACLE_CODES and finding.refusal is Refusal.BY_NODES:
         shortage = finding.shortage
         if isinstance(shortage, NodeShortage) and shortage.obstacle is not None:
