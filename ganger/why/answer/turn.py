@@ -21,6 +21,7 @@ from ganger.why.case.due_releases import pods_to_be_released
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.awaited.ending_jobs import latest_end_of, pod_will_end
 from ganger.why.outlook.competing_jobs import CompetingJobs, competing_jobs_for, scarcest_resource
+from ganger.why.outlook.stalled_in_the_way import jobs_that_never_start
 
 if TYPE_CHECKING:
     from ganger.why.case.kueue.queued_workload import QueuedWorkload
@@ -52,16 +53,22 @@ def with_turn(case: Case, main: Finding) -> Finding:
     gets_room_in_pieces = is_gang or len(wait.subjects) > 1
     # Kueue can prefer the job of a queue that need not borrow.
     has_rivals_in_other_queues = queue is not None and rivals - {each.subject for each in competitors.behind}
-    if ahead:
-        phrase = _wait_behind_phrase(ahead, contested, is_strict=is_strict)
+    # A queue gives quota even to a job that fits no node. Waiting for the end of that job is in vain.
+    stalled = jobs_that_never_start(case, ahead) if case.state.read_objects else {}
+    if awaited := [each for each in ahead if each not in stalled]:
+        phrase = _wait_behind_phrase(awaited, len(ahead), contested, is_strict=is_strict)
         wait = replace(wait, kind=Fix.WAIT_FOR_JOBS, phrase=phrase, is_open_ended=True)
-    elif rivals and (gets_room_in_pieces or has_rivals_in_other_queues):
+    elif rivals and (stalled or gets_room_in_pieces or has_rivals_in_other_queues):
         later = join_first_few((Ref.parse(each),) for each in wait.rivals)
         phrase = (*plain_wait.phrase, ", but ", *later, f" can take the {contested} first")
         wait = replace(wait, phrase=phrase, is_open_ended=True)
     else:
         wait = _with_time_or_rivals(case, wait)
 
+    taker = next((each for each in stalled.values() if each.job.subject in rivals), None)
+    if taker is not None and taker.clause not in main.clauses:
+        main = main.with_first_clauses([taker.clause])
+        others += filter(None, [taker.inquiry])
     if overtakers := _describe_overtakers(case, main):
         others += filter(None, [_anti_overtaking_remedy(case, main)])
     # The search for remedies says when the release comes.
@@ -92,11 +99,11 @@ def _plain_wait_remedy(case: Case) -> Remedy:
     return Remedy(kind=Fix.WAIT, phrase=(f"wait until {until}",))
 
 
-def _wait_behind_phrase(ahead: Sequence[Ref], contested: str, *, is_strict: bool) -> Phrase:
-    names = join_first_few((job,) for job in ahead)
+def _wait_behind_phrase(awaited: Sequence[Ref], ahead: int, contested: str, *, is_strict: bool) -> Phrase:
+    names = join_first_few((job,) for job in awaited)
     if is_strict:
-        return (f"wait for its turn, as {ordinal(len(ahead) + 1)} in line behind ", *names)
-    verbs = by_count(len(ahead), "is ahead of it and needs", "are ahead of it and need")
+        return (f"wait for its turn, as {ordinal(ahead + 1)} in line behind ", *names)
+    verbs = by_count(len(awaited), "is ahead of it and needs", "are ahead of it and need")
     return ("wait for ", *names, f", which {verbs} the same {contested}")
 
 

@@ -200,13 +200,14 @@ def competitors_in_gang_queue(
     tree, gang = read
     then = tree if after is None else check.reader.read(after.state, after.manifests_at)
     can_get_quota = _quota_test(after or case, then)
+    remaining = {each.uid for each in then.gangs_under(gang.queue)}
     waiting = [
         each
         for each in sorted(tree.gangs_under(gang.queue), key=lambda each: (-each.priority, each.since))
         if each.uid != gang.uid and each.is_waiting and not (without_pods and each.pending)
         if tree.cluster is None
         or all(amount <= tree.cluster.get(name, 0) for name, amount in each.minimum.items())
-        if can_get_quota(each)
+        if each.uid in remaining and can_get_quota(each)
     ]
     ahead = {each.uid for each in tree.gangs_ahead_of(gang, gang.queue)}
     return CompetingJobs.without_duplicates(

@@ -7,7 +7,7 @@ from typing import Final
 from msgspec import structs
 
 from ganger.counterfactuals.trials import minimal_subset
-from ganger.domain.kube.phrase import Ref
+from ganger.domain.kube.phrase import MAX_SHOWN, Ref
 from ganger.interpreting.findings.finding import Finding, Outlook, Remedy
 from ganger.why.case.case import Case
 from ganger.why.checks.awaited.quota_users import MAX_EXAMINED_JOBS, should_examine_other_jobs
@@ -45,14 +45,29 @@ def with_stalled_jobs_in_the_way(case: Case, findings: Sequence[Finding]) -> lis
 
 def why_job_never_ends(case: Case, job: Ref) -> StalledJob | None:
     """Return why another job is stalled or cannot start; None if that is not known."""
-    if not job_exists(case, job) or (found := diagnose_stalled_job(case, job)):
-        return found if job_exists(case, job) else None
+    return diagnose_stalled_job(case, job) or _why_job_never_starts(case, job)
+
+
+def _why_job_never_starts(case: Case, job: Ref) -> StalledJob | None:
+    if not job_exists(case, job):
+        return None
     other = replace(case.for_other_job(job), level=0).with_foreign_pods_queued()
     if not (findings := findings_of(other)) or not findings[0].is_blocking:
         return None
     prospect = prospect_of(other, findings)
     is_stuck = prospect.outlook is Outlook.STUCK
     return describe_unstartable_job(other, prospect.remains or findings[0]) if is_stuck else None
+
+
+def jobs_that_never_start(case: Case, waiting: Sequence[Ref]) -> dict[Ref, StalledJob]:
+    """Return the `waiting` jobs that cannot start. Only those are tested that a list of names would show."""
+    stalled: dict[Ref, StalledJob] = {}
+    for tested, job in enumerate(waiting[:_MOST_TESTED]):
+        if tested - len(stalled) == MAX_SHOWN:
+            break
+        if found := _why_job_never_starts(case, job):
+            stalled[job] = found
+    return stalled
 
 
 def _fewest_stalled_jobs(case: Case, findings: Sequence[Finding], *, can_wait: bool) -> list[StalledJob]:

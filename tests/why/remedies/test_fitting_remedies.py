@@ -124,7 +124,64 @@ def test_a_job_above_the_limit_of_its_queue_is_no_rival(system, cpu, of_wait, of
 @pytest.mark.parametrize(("system", "is_rival"), [("volcano", True), ("kai-scheduler", False)])
 def test_a_job_that_fits_no_node_is_a_rival_only_if_it_gets_quota_without_one(system, is_rival):
     told = answer(queue_with_older_job(system, 4, nodeSelector={"pool": "none"}), FIT, forks=50)
-    assert [bool(each.rivals) for each in told.would_help] == [is_rival] * 2
+    rivals = {each.kind: bool(each.rivals) for each in told.would_help}
+    assert (rivals["waitForJobs"], rivals["raiseQuota"]) == (is_rival, is_rival)
+
+
+def kueue_with_older_job(name, **fields):
+    template = {"spec": spec_of({"cpu": "4"}, **fields)}
+    job = batch_job(name, labels={"kueue.x-k8s.io/queue-name": "main"}, template=template, suspend=True)
+    spec = {"queueName": "main", "podSets": [{"name": "main", "count": 1, "template": template}]}
+    workload = thing("Workload", f"job-{name}", api=KUEUE_API, spec=spec)
+    for each in (job, workload):
+        each["metadata"]["creationTimestamp"] = "2025-12-31T00:00:00Z"
+    return [*full_kueue_queue(), job, owned(workload, job)]
+
+
+@pytest.mark.parametrize("system", ["kueue", "volcano"])
+@pytest.mark.parametrize("selector", [{}, {"pool": "none"}], ids=["fits", "fits no node"])
+def test_a_job_ahead_is_awaited_only_if_it_can_start(system, selector):
+    if system == "kueue":
+        objects = kueue_with_older_job("older", nodeSelector=selector)
+    else:
+        objects = queue_with_older_job(system, 4, nodeSelector=selector)
+
+    told = answer(objects, FIT, forks=50)
+
+    (wait,) = (each for each in told.would_help if each.is_wait_for_jobs)
+    assert wait.change.startswith("wait for Job older") is not bool(selector)
+    assert ("Job older cannot start" in told.findings[0].text) is bool(selector)
+    assert ("find out why Job older cannot start, and get it fixed" in changes(told)) is bool(selector)
+    assert list(wait.rivals) == ["Job/team/older"]
+
+
+def test_of_two_jobs_ahead_only_the_one_that_can_start_is_awaited():
+    *_, job, workload = kueue_with_older_job("sound")
+    told = answer(
+        [*kueue_with_older_job("older", nodeSelector={"pool": "none"}), job, workload], FIT, forks=50
+    )
+    (wait,) = (each.change for each in told.would_help if each.is_wait_for_jobs)
+    assert wait.startswith("wait for Job sound, which is ahead")
+    assert "Job older cannot start" in told.findings[0].text
+
+
+@pytest.mark.parametrize("without", ["", "older-0"], ids=["with its Pod", "before its Pod"])
+def test_a_job_that_has_quota_but_fits_no_node_is_neither_awaited_nor_a_rival_of_its_deletion(without):
+    cluster = []
+    for each in queue_with_older_job("volcano", 4, nodeSelector={"pool": "none"}):
+        if each["metadata"]["name"] == "pg":
+            each["status"] = {"phase": "Inqueue"}
+        if each["kind"] == "Queue":
+            each["spec"] = {"capability": {"cpu": "8"}}
+        if each["metadata"]["name"] != without:
+            cluster.append(each)
+
+    told = answer(cluster, FIT, forks=50)
+
+    remedies = {each.kind: each for each in told.would_help}
+    assert "wait for Job older" not in remedies["waitForJobs"].change
+    assert (remedies["delete"].change, list(remedies["delete"].rivals)) == ("delete Job older", [])
+    assert told.findings[0].text.count("Job older cannot start") == 1
 
 
 def test_gangs_in_a_deadlock_are_not_told_to_become_gangs():
