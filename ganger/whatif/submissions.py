@@ -140,7 +140,7 @@ class Submission(NamedTuple):
             and each.stage in stages
             and each.code != Code.SCHEDULING_NO_SCHEDULER
         ]
-        late += (each for each in found if ADDED_TOLERATIONS in each.not_judged)
+        late = [*(each for each in found if ADDED_TOLERATIONS in each.not_judged), *late]
         if not late and any(each.code == Code.SCHEDULING_MINIMUM for each in self.findings):
             late = [each for each in found if each.leaves_placement_open]  # the other members came later
         return False, [*lasting, *late] if late else self.findings

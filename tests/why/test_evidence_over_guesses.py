@@ -50,9 +50,65 @@ def test_taint_with_another_key_is_certain():
     assert (found.status, "team=present" in found.summary) == ("wouldBlock", True)
 
 
+def test_certain_cause_does_not_name_the_doubtful_taint():
+    team = TAINT | {"key": "team"}
+    nodes = [
+        thing("Node", name, namespace="", status=ROOM) | {"spec": {"taints": taints}}
+        for name, taints in (("m", [TAINT, team]), ("n", [team]))
+    ]
+    for gpus, pods in (("4", 1), ("4", 5), ("9", 1), ("9", 5)):
+        job = gpu_job(gpus, suspend=True, parallelism=pods, completions=pods, completionMode="Indexed")
+        (found,) = scheduling(answer([*nodes, *SYSTEM, job], subject(job)))
+        assert (found.status, f"{GPU}=present" in found.summary) == ("wouldBlock", False)
+
+
 def test_job_that_is_too_large_is_blocked_whatever_it_tolerates():
     (found,) = scheduling(answer([TAINTED, *SYSTEM, job := gpu_job("9", suspend=True)], subject(job)))
     assert (found.status, "taint" in found.summary) == ("wouldBlock", False)
+
+
+PLAIN = thing("Node", "n", namespace="", status={"allocatable": {"cpu": "8", "memory": "8Gi", "pods": "110"}})
+
+
+def empty_pool(*taints, gpus="8"):
+    spec = {"template": {"spec": {"taints": [TAINT, *taints]}}, "limits": {GPU: gpus}}
+    return [PLAIN, *SYSTEM, thing("NodePool", "gpu", api="karpenter.sh/v1", namespace="", spec=spec)]
+
+
+def test_taint_of_an_empty_pool_is_only_the_likely_obstacle():
+    doubt, coming = scheduling(answer([*empty_pool(), job := gpu_job(suspend=True)], subject(job)))
+    assert (doubt.status, f"{GPU}=present:NoSchedule" in doubt.summary) == ("unknown", True)
+    assert (coming.status, "NodePool gpu" in coming.summary) == ("unknown", True)
+
+
+def test_taint_of_an_empty_pool_is_certain_if_a_pod_has_not_got_the_toleration():
+    other = thing("Pod", "other", spec=spec_of(limits={GPU: "1"}))
+    (found,) = scheduling(answer([*empty_pool(), other, job := gpu_job(suspend=True)], subject(job)))
+    assert (found.status, f"{GPU}=present:NoSchedule of NodePool" in found.summary) == ("wouldBlock", True)
+
+
+def test_taint_of_an_empty_pool_is_no_obstacle_if_a_pod_has_got_the_toleration():
+    earlier = gpu_job(name="earlier")
+    added = [{"key": GPU, "operator": "Exists", "effect": "NoSchedule"}]
+    made = pod("earlier-a", earlier) | {"spec": spec_of(limits={GPU: "1"}, tolerations=added)}
+    told = answer([*empty_pool(), earlier, made, job := gpu_job(suspend=True)], subject(job))
+    assert [each.code for each in scheduling(told)] == ["scheduling.nodeComing"]
+
+
+@pytest.mark.parametrize(
+    ("pool", "cause"),
+    [(empty_pool(TAINT | {"key": "team"}), "the taint team=present"), (empty_pool(gpus="0"), "the limits")],
+    ids=["taint", "limit"],
+)
+def test_other_obstacle_of_an_empty_pool_is_certain(pool, cause):
+    (found,) = scheduling(answer([*pool, job := gpu_job(suspend=True)], subject(job)))
+    assert (found.status, cause in found.summary) == ("wouldBlock", True)
+    assert f"{GPU}=present" not in found.summary
+
+
+def test_pool_with_an_invalid_taint_proves_nothing():
+    (found,) = scheduling(answer([*empty_pool({"key": "team"}), job := gpu_job(suspend=True)], subject(job)))
+    assert (found.status, "not understood" in found.summary) == ("unknown", True)
 
 
 BARE = thing("Pod", "bare", spec=spec_of(limits={GPU: "1"}))
@@ -61,11 +117,14 @@ BARE = thing("Pod", "bare", spec=spec_of(limits={GPU: "1"}))
 @pytest.mark.parametrize(
     ("new", "starts"), [(gpu_job(), None), (BARE, None), (gpu_job("9"), False)], ids=["Job", "Pod", "large"]
 )
-def test_whatif_cannot_tell_whether_the_toleration_is_added(tmp_path, capsys, monkeypatch, new, starts):
+@pytest.mark.parametrize("cluster", [[TAINTED, *SYSTEM], empty_pool()], ids=["node", "pool"])
+def test_whatif_cannot_tell_whether_the_toleration_is_added(
+    tmp_path, capsys, monkeypatch, cluster, new, starts
+):
     new = {key: value for key, value in new.items() if key != "status"}
     new["metadata"] = {key: new["metadata"][key] for key in ("name", "namespace")}
     (tmp_path / "new.json").write_text(json.dumps(new))
-    (tmp_path / "all.json").write_text(json.dumps({"kind": "List", "items": [TAINTED, *SYSTEM]}))
+    (tmp_path / "all.json").write_text(json.dumps({"kind": "List", "items": cluster}))
     files = ("-f", str(tmp_path / "new.json"), "--from", str(tmp_path / "all.json"))
     (job,) = json.loads(Ganger(capsys, monkeypatch)("whatif", *files, "-o", "json").out)["submitted"]
     assert job["starts"] is starts

@@ -146,6 +146,11 @@ class ShortageRow(msgspec.Struct, frozen=True, kw_only=True):
         return next(iter(self.requests))
 
     @property
+    def is_oversized(self) -> bool:
+        """Whether one Pod is too large for each selected node, whatever else keeps it away."""
+        return self.requests[self.resource] > self.largest_after_daemons and self.unit is not Unit.AMOUNT
+
+    @property
     def unusable_count(self) -> int:
         return sum(len(nodes.names) for nodes in (*self.closed, *self.too_small))
 

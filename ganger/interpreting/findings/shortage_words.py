@@ -128,7 +128,7 @@ def _describe_row(shortage: NodeShortage, row: ShortageRow) -> Phrase:
             return (*subject, " no node, because ", row.unmet_labels[0])
         return (row.unmet_labels[0],)
     where = _domain_text(shortage)
-    if row.requests[row.resource] > row.largest_after_daemons and row.unit is not Unit.AMOUNT:
+    if row.is_oversized:
         return (*_subject(shortage, row, _REQUEST), f" {_oversized_text(row, where)}")
     need = _need_text(row, shortage.horizon)
     if obstacles := _obstacles_text(row, shortage.horizon):

@@ -1,6 +1,7 @@
 """A GPU's taint is no certain obstacle for Pods that do not exist yet: the API server may add the toleration.
 
-So the scheduling stage is judged again on a copy without that taint. What blocks the job there is certain.
+So the scheduling stage is judged again on a copy whose nodes and NodePools lack that taint. What blocks the
+job there is certain.
 """
 
 from collections.abc import Callable, Collection, Sequence
@@ -14,11 +15,14 @@ from ganger.domain.kube.wording import first_few
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.edits import ChangeObject, Manifest
 from ganger.interpreting.findings.finding import Effect, Finding, Stage
+from ganger.interpreting.findings.shortage import NodeShortage
+from ganger.interpreting.workloads.controllers.node_pools import read_node_pools
 from ganger.interpreting.workloads.creation.added_tolerations import (
     adds_toleration,
     has_resource_taints,
     untolerated_resource_taints,
 )
+from ganger.interpreting.workloads.read_kinds.node_pools import NODE_POOL
 from ganger.why.case.case import Case
 from ganger.why.checks.scheduling.unplaced_pods import unplaced_pods
 
@@ -36,37 +40,79 @@ def with_taints_in_doubt(
     case: Case, findings: list[Finding], findings_of: Callable[[Case], list[Finding]]
 ) -> list[Finding]:
     """Replace the findings that rest on a toleration which the Pods may yet get."""
-    real = (case.original or case).state
-    present = case.state.position if case.forked_at is None else case.forked_at
-    new = {pod.spec.shape for each in unplaced_pods(case) for pod in each.pods if pod.arrival > present}
-    verdicts = {
-        taint: adds_toleration(real, taint.key, until=present)
-        for shape in new
-        for taint in untolerated_resource_taints(case.state, shape)
-    }
-    has_real_pods = any(pod.arrival <= present for pod in case.job.pending)
-
-    def is_about_new_pods(finding: Finding) -> bool:
-        is_ahead = finding.status is Effect.WOULD_BLOCK or not has_real_pods
-        return finding.stage is Stage.SCHEDULING and finding.needs_change and is_ahead
-
+    verdicts = _toleration_verdicts(case)
     taints = {taint for taint, is_added in verdicts.items() if is_added is not False}
-    guesses = [each for each in findings if is_about_new_pods(each) and each.lacks_nodes]
+    guesses = [each for each in _causes_for_new_pods(case, findings) if each.lacks_nodes]
     if not (taints and guesses) or (untainted := _without_taints(case, taints)) is None:
         return findings
     others = [each for each in findings if each not in guesses]
     known = {each.code for each in others}
-    left = [each for each in findings_of(untainted) if is_about_new_pods(each) and each.code not in known]
-    if [each.summary for each in left] == [each.summary for each in guesses]:
+    on_copy = [each for each in findings_of(untainted) if each.code not in known]
+    left = _causes_for_new_pods(case, on_copy)
+    may_be_blamed = any(_may_blame_taints(case, each, taints) for each in guesses)
+    if not may_be_blamed and list(map(_facts_of, left)) == list(map(_facts_of, guesses)):
         return findings
+    coming = [each for each in on_copy if each.code == Code.SCHEDULING_NODE_COMING and each not in left]
+    unknown = [taint for taint in taints if verdicts[taint] is None]
+    return [*others, *_with_doubt(left, unknown), *coming]
+
+
+def _last_real_position(case: Case) -> int:
+    """Return the position after which Pods exist only on a copy."""
+    return case.state.position if case.forked_at is None else case.forked_at
+
+
+def _toleration_verdicts(case: Case) -> dict[Taint, bool | None]:
+    """Return for each resource taint that repels new Pods whether they get its toleration, or None."""
+    real, present = (case.original or case).state, _last_real_position(case)
+    new = {pod.spec.shape for each in unplaced_pods(case) for pod in each.pods if pod.arrival > present}
+    return {
+        taint: adds_toleration(real, taint.key, until=present)
+        for shape in new
+        for taint in untolerated_resource_taints(case.state, shape)
+    }
+
+
+def _causes_for_new_pods(case: Case, findings: Sequence[Finding]) -> list[Finding]:
+    """Return the causes at the scheduling stage that are about Pods which do not exist yet."""
+    causes = [each for each in findings if each.stage is Stage.SCHEDULING and each.needs_change]
+    present = _last_real_position(case)
+    if any(pod.arrival <= present for pod in case.job.pending):
+        return [each for each in causes if each.status is Effect.WOULD_BLOCK]
+    return causes
+
+
+def _may_blame_taints(case: Case, cause: Finding, taints: Collection[Taint]) -> bool:
+    """Whether `cause` may be about `taints`, even if its code and figures are the same without them."""
+    if cause.code == Code.SCHEDULING_NO_SCALE_UP:
+        return bool(_pools_with(case, taints))
+    return cause.shortage is None and cause.code in (Code.SCHEDULING_TAINTS, Code.SCHEDULING_ROOM)
+
+
+def _facts_of(cause: Finding) -> tuple[object, ...]:
+    """Return what makes two causes the same. The taints of nodes that are too small make no difference."""
+    if not isinstance(cause.shortage, NodeShortage):
+        return cause.code, cause.members, cause.resource, cause.absent
+    row = cause.shortage.rows[0]
+    supply = row.largest_after_daemons if row.is_oversized else (row.needed, row.room, row.closed)
+    return cause.code, cause.members, row.requests, supply
+
+
+def _with_doubt(causes: Sequence[Finding], unknown: Collection[Taint]) -> list[Finding]:
+    """Return the `causes` of the copy with the doubt about the `unknown` taints, or else the doubt alone."""
     # A shortage would be counted again later, on the nodes with their taints.
-    left = [replace(each, clauses=each.details, shortage=None) for each in left]
-    if not (unknown := [taint for taint in taints if verdicts[taint] is None]):
-        return [*others, *left]
+    certain = [replace(each, clauses=each.details, shortage=None) for each in causes]
+    if not unknown:
+        return certain
     doubt = _doubt_about(unknown)
-    if not left:
-        return [*others, replace(doubt, ends_with=(Code.QUEUE_NO_FLAVOR, Code.QUEUE_TOPOLOGY))]
-    return [*others, *(replace(each, clauses=(*each.clauses, doubt.summary)) for each in left)]
+    if not certain:
+        return [replace(doubt, ends_with=(Code.QUEUE_NO_FLAVOR, Code.QUEUE_TOPOLOGY))]
+    return [replace(each, clauses=(*each.clauses, doubt.summary)) for each in certain]
+
+
+def _pools_with(case: Case, taints: Collection[Taint]) -> list[str]:
+    pools = read_node_pools(case.state) or ()
+    return [pool.name for pool in pools if any(each in taints for each in pool.taints)]
 
 
 def _without_taints(case: Case, taints: Collection[Taint]) -> Case | None:
@@ -74,11 +120,18 @@ def _without_taints(case: Case, taints: Collection[Taint]) -> Case | None:
 
     def untaint(node: Manifest) -> None:
         spec = node["spec"]
-        spec["taints"] = [each for each in spec["taints"] if (each["key"], each["effect"]) not in lifted]
+        spec["taints"] = [
+            each for each in spec["taints"] if (each.get("key"), each.get("effect")) not in lifted
+        ]
+
+    def untaint_pool(pool: Manifest) -> None:
+        untaint(pool["spec"]["template"])
 
     nodes = case.state.nodes
     names = (name for name in nodes.names() if any(each in taints for each in nodes.facts(name).taints))
-    return case.after_edits([ChangeObject(NODE.name, name, untaint) for name in names])
+    edits = [ChangeObject(NODE.name, name, untaint) for name in names]
+    edits += (ChangeObject(NODE_POOL.name, name, untaint_pool) for name in _pools_with(case, taints))
+    return case.after_edits(edits)
 
 
 def _doubt_about(taints: Collection[Taint]) -> Finding:

@@ -9,11 +9,12 @@ Else, if a Pod lacks the toleration, the plugin is off. Without either sign, tha
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from functools import partial
+from itertools import chain
 from typing import Any, Final
 
 from ganger.domain.kube.job_indexes import JOB_NAME
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.taints import Taint, Toleration, is_taint_tolerated, parse_toleration
+from ganger.domain.kube.taints import Taint, Toleration, is_taint_tolerated, parse_taint, parse_toleration
 from ganger.domain.objects import Pod
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
@@ -23,6 +24,8 @@ from ganger.interpreting.workloads.jobs.manifests import ManifestSection
 from ganger.interpreting.workloads.jobs.per_state import once_per_state
 from ganger.interpreting.workloads.jobs.reader import JobReader
 from ganger.interpreting.workloads.jobs.registry import readers_in
+from ganger.interpreting.workloads.read_kinds.node_pools import NODE_POOL
+from ganger.interpreting.workloads.read_kinds.objects import manifests_of_kind
 
 _EFFECT: Final = "NoSchedule"
 _MANAGED_BY_KUEUE: Final = "kueue.x-k8s.io/managed"
@@ -49,7 +52,7 @@ def describe_added_tolerations(state: State, spec: Mapping[str, Any]) -> tuple[s
 
 
 def has_resource_taints(state: State) -> bool:
-    """Whether a node has a taint for which the plugin could add a toleration."""
+    """Whether a node or a NodePool has a taint for which the plugin could add a toleration."""
     return any(_is_plugin_resource(key) for key in _no_schedule_taints(state))
 
 
@@ -104,13 +107,22 @@ def _tolerations_in(spec: Mapping[str, Any]) -> list[Toleration]:
 
 @once_per_state
 def _no_schedule_taints(state: State) -> Mapping[str, set[Taint]]:
-    """Return the NoSchedule taints of all nodes, grouped by taint key."""
+    """Return the NoSchedule taints of all nodes and NodePools, grouped by taint key."""
+    of_nodes = (taint for node in state.nodes.names() for taint in state.nodes.facts(node).taints)
+    of_pools = (taint for pool in manifests_of_kind(state, NODE_POOL) for taint in _taints_of_pool(pool))
     found = defaultdict(set)
-    for node in state.nodes.names():
-        for taint in state.nodes.facts(node).taints:
-            if taint.effect == _EFFECT:
-                found[taint.key].add(taint)
+    for taint in chain(of_nodes, of_pools):
+        if taint.effect == _EFFECT:
+            found[taint.key].add(taint)
     return found
+
+
+def _taints_of_pool(pool: Mapping[str, Any]) -> list[Taint]:
+    try:
+        taints = ManifestSection(pool).at("spec", "template", "spec").items_of("taints")
+        return [parse_taint(each.fields) for each in taints]
+    except (KeyError, TypeError, ValueError):
+        return []  # the answer says that a NodePool is not understood, and blames none of its taints
 
 
 def _judge_plugin(state: State, resource: str, until: int) -> bool | None:
