@@ -1,6 +1,7 @@
 """Formats times and resources for the pages. Times are in UTC."""
 
 import re
+from collections.abc import Iterable
 from datetime import UTC, datetime
 from typing import Final
 
@@ -49,6 +50,12 @@ def wrap_times_in_html(text: str) -> Markup:
     return Markup(_TIME.sub(lambda found: html_time_element(found[0], seconds=True), str(escape(text))))
 
 
+def split_at_mentions(text: str, mentions: Iterable[str]) -> list[str]:
+    """Split `text` so that every second part is one of `mentions`, where it is no part of a longer name."""
+    names = "|".join(map(re.escape, sorted(mentions, key=len, reverse=True)))
+    return re.split(rf"(?<![\w./-])({names})(?![\w/-]|\.\w)", text) if names else [text]
+
+
 def resource_display_name(resource: str) -> str:
     """Return a resource's name for display, such as `GPUs` for `nvidia.com/gpu`."""
     return {_GPU: "GPUs", CARDS: GPU_CARDS}.get(resource, resource)
@@ -56,12 +63,17 @@ def resource_display_name(resource: str) -> str:
 
 def shorten_gpu_amounts(text: str) -> str:
     """Replace amounts such as `8 nvidia.com/gpu` in `text` with `8 GPUs`."""
-    return _GPUS.sub(lambda found: "1 GPU" if found[1] == "1" else f"{found[1]} GPUs", text)
+    return _GPUS.sub(lambda found: _count_gpus(found[1]), text)
 
 
 def amount_with_unit(quantity: str, resource: str) -> str:
     """A Kubernetes quantity of `resource`: `8 GPUs`, `1956 GiB memory`."""
-    return shorten_gpu_amounts(f"{readable_quantity(resource, quantity)} {resource}")
+    amount = readable_quantity(resource, quantity)
+    return _count_gpus(amount) if resource == _GPU else f"{amount} {resource}"
+
+
+def _count_gpus(amount: str) -> str:
+    return "1 GPU" if amount == "1" else f"{amount} GPUs"
 
 
 def display_name(subject: str, namespace: str | None = None) -> str:

@@ -20,7 +20,7 @@ from ganger.api.concurrency_limits import (
     run_in_question_slot,
 )
 from ganger.api.errors import WrongPath, bad_parameter_error, bad_value_error, handle_ganger_error
-from ganger.api.pages.formatting import shorten_gpu_amounts, wrap_times_in_html
+from ganger.api.pages.formatting import shorten_gpu_amounts, split_at_mentions, wrap_times_in_html
 from ganger.api.pages.links import ROOT, Links
 from ganger.api.pages.lists import LISTED_KINDS
 from ganger.api.pages.page_cache import PageCache
@@ -59,7 +59,7 @@ _VIEW_PARAMETERS = ("since", "until", "from", "to", "resource", "namespace", "ca
 
 KINDS_WITH_PAGES: Final = {*SCHEDULED_KINDS, WORKLOAD.name, *(each.declared.kind.name for each in READERS)}
 
-_QUEUE: Final = re.compile(r"\bClusterQueue ([a-z0-9](?:[a-z0-9.-]*[a-z0-9])?)")
+_NAME: Final = re.compile(r"\w+(?:[.-]+\w+)*")
 
 WHOLE_CLUSTER: Final[tuple[str, ...]] = ()
 
@@ -367,17 +367,12 @@ class ObjectLinker:
             if subject != self.own and subject.rpartition("/")[2] in text
             for words in self._ways_to_mention(subject, home)
         }
-        for found in _QUEUE.finditer(text):
-            if found[1] in self.queues:
-                targets[found[0]] = self.links.to("/quota", queue=found[1])
-        if not targets:
-            return wrap_times_in_html(text)
-        names = "|".join(map(re.escape, sorted(targets, key=len, reverse=True)))
-        parts = re.split(rf"(?<![\w./-])({names})(?![\w/-]|\.\w)", text)
+        for queue in self.queues.intersection(_NAME.findall(text)):
+            targets[f"{CLUSTER_QUEUE.kind.name} {queue}"] = self.links.to("/quota", queue=queue)
         link = Markup('<a class="named" href="{}">{}</a>')
         return Markup().join(
             link.format(targets[each], each) if index % 2 else wrap_times_in_html(each)
-            for index, each in enumerate(parts)
+            for index, each in enumerate(split_at_mentions(text, targets))
         )
 
     def _ways_to_mention(self, subject: str, namespace: str) -> Iterator[str]:

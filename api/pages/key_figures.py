@@ -4,10 +4,11 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from ganger.api.pages.formatting import resource_display_name, shorten_gpu_amounts
+from ganger.api.pages.formatting import amount_with_unit, resource_display_name
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
+from ganger.domain.kube.resources import to_quantity
 from ganger.domain.kube.times import parse_rfc3339, rfc3339
 from ganger.domain.kube.wording import by_count, count_noun, format_gpus, gpu_noun
 from ganger.domain.objects import TERMINAL_PHASES
@@ -44,10 +45,7 @@ def ended_pod_figures(phases: Counter[str]) -> Iterator[KeyFigure]:
 
 def describe_job_size(progress: PodSetProgress) -> Sequence[str]:
     """Return texts for a job's Pod count (`128 Pods`) and its request of the scarcest resource."""
-    asked = [
-        shorten_gpu_amounts(f"{format_amount(name, amount)} {name}")
-        for name, amount in progress.requests.items()
-    ]
+    asked = [amount_with_unit(to_quantity(name, amount), name) for name, amount in progress.requests.items()]
     return [count_noun(progress.phases.total(), "Pod"), *asked[:1]]
 
 

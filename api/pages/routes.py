@@ -5,6 +5,7 @@ from functools import partial
 from itertools import groupby
 from typing import Annotated, Any, Final
 
+import msgspec
 from fastapi import APIRouter, Query, Request
 from fastapi.responses import RedirectResponse, Response
 from pydantic import BaseModel, Field
@@ -65,6 +66,7 @@ from ganger.interpreting.describing.figures import VerdictKind, format_subject
 from ganger.questions.history_question import HistoryQuestion, read_entry_page
 from ganger.questions.named_objects import Purpose
 from ganger.store.catalog import stream_names
+from ganger.store.log import ATTEMPT
 from ganger.why.answer.explanation import LEVELS, Explanation
 from ganger.why.case.case import SCHEDULED_KINDS
 from ganger.why.help_cache import HelpQuestion, server_search_budget
@@ -371,7 +373,15 @@ def _history_values(
     page = read_entry_page(cluster, ref, question, sees=make_visibility_predicate(request))
     if not page.items and after == 0:  # it was created later
         raise with_date_of_cut(cluster.log, not_found_error(kind, ref.name))
-    return {"after": after, "history": _group_by_type_and_time(page.items), "more": page.next}
+    attempts = {
+        each.position: msgspec.json.decode(each.payload) for each in page.items if each.type == ATTEMPT
+    }
+    return {
+        "after": after,
+        "history": _group_by_type_and_time(page.items),
+        "repeats": {position: each["sameAs"] for position, each in attempts.items() if each.get("sameAs")},
+        "more": page.next,
+    }
 
 
 def _group_by_type_and_time(history: Iterable[HistoryEntry]) -> list[list[HistoryEntry]]:

@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
@@ -19,7 +19,7 @@ from ganger.api.pages.stages import build_stage_row, css_tone_of
 from ganger.changes import wording as operation_words
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.readable_amounts import readable_quantity
-from ganger.domain.kube.wording import HIDDEN, count_noun
+from ganger.domain.kube.wording import HIDDEN, count_noun, format_positions
 from ganger.history.history import HistoryEntry
 from ganger.interpreting.findings.cause_titles import cause_title
 from ganger.interpreting.findings.shown import ShownFinding
@@ -45,7 +45,6 @@ _HEADERS = {
 """A page runs no inline script and loads nothing from other servers."""
 
 
-_POSITIONS = re.compile(r"\bpositions? \d+(?:, \d+)*(?=[);]| and |$)")
 _WORD = re.compile(r"^[^A-Z]+|[A-Z]+[^A-Z]*")
 
 
@@ -59,15 +58,17 @@ def _subject_title(context: Context, subject: str) -> str:
 
 
 @pass_context
-def _link_positions(context: Context, sentence: str) -> Markup:
-    """Link the positions that a sentence names to their events, if the user may read the log."""
-    if not context["may_read_events"]:
+def _link_positions(context: Context, sentence: str, lists: Sequence[Sequence[int]]) -> Markup:
+    """Link the `lists` of positions that a sentence names to their events, if the user may read the log."""
+    if not (context["may_read_events"] and any(lists)):
         return escape(sentence)
 
-    def link(number: re.Match[str]) -> str:
-        return Markup('<a class="named" href="{}">{}</a>').format(context["now"].event(number[0]), number[0])
+    def link(position: int) -> str:
+        return Markup('<a class="named" href="{}">{}</a>').format(context["now"].event(position), position)
 
-    return Markup(_POSITIONS.sub(lambda found: re.sub(r"\d+", link, found[0]), escape(sentence)))
+    named = {format_positions(each): each for each in lists if each}
+    parts = formatting.split_at_mentions(escape(sentence), named)
+    return Markup("".join(format_positions(named[each], link) if each in named else each for each in parts))
 
 
 def _event_summary_text(entry: HistoryEntry) -> str:

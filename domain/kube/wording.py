@@ -1,7 +1,7 @@
 """Parts of sentences: Pods, counts, long lists of node names, and the cut messages of other programs."""
 
 import re
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Sequence
 from typing import Final, Protocol
 
 HIDDEN = "(hidden)"
@@ -36,6 +36,14 @@ def first_few(names: Iterable[str], most: int = _SHOWN) -> str:
     every = list(names)
     shown = ", ".join(every[:most])
     return f"{shown} and {len(every) - most} more" if len(every) > most else shown
+
+
+def format_positions(
+    positions: Sequence[int], show: Callable[[int], str] = str, *, every: bool = False
+) -> str:
+    """Name events of the log: `position 7`, `positions 3, 4, 5 and 2 more`. A page can link these words."""
+    listed = ", ".join(map(show, positions)) if every else first_few(map(show, positions))
+    return f"{by_count(len(positions), 'position', 'positions')} {listed}"
 
 
 def nearest_name(name: str, names: Iterable[str]) -> str | None:

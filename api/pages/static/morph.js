@@ -67,8 +67,6 @@ function identity(node) {
 
 function label(element) {
   switch (element.localName) {
-    case "details": // "1 Pod" becomes "2 Pods"
-      return element.querySelector("summary")?.textContent.replace(/[\d,]+|s\b/g, "");
     case "tr":
     case "li":
       return element.querySelector("a")?.textContent;

@@ -28,17 +28,10 @@ from ganger.interpreting.findings.finding import Finding
 from ganger.interpreting.findings.shown import render_finding
 from ganger.interpreting.findings.stops import JobStops
 from ganger.interpreting.workloads.jobs.registry import REPEATING_KINDS
-from ganger.why.answer.shown_changes import change_lines, describe_search_limits, render_changes
+from ganger.why.answer.shown_changes import ChangeLine, change_lines, describe_search_limits, render_changes
 
 _LONGEST_QUOTE: Final = 150
 """Characters of another program's words in a row. Longer ones are only in the details."""
-
-
-def build_story_item(
-    step: StoryStep, life: ObjectLife, past: PastJob, audience: Audience, summary: str
-) -> StoryItem:
-    """`summary` is that of the story, which the item's `brief_wait` does not repeat."""
-    return _ItemWriter(step, life, past, audience).build_item(summary)
 
 
 def type_of_step(step: StoryStep, past: PastJob) -> str:
@@ -52,7 +45,7 @@ def _main_run(step: StoryStep) -> EventRun:
     return next((run for run in step.runs if run.is_scheduler_or_queue_refusal), step.runs[0])
 
 
-class _ItemWriter:
+class ItemWriter:
     """Words a step together with its repeats. `_shown` is the run that stands for all their events."""
 
     def __init__(self, step: StoryStep, life: ObjectLife, past: PastJob, audience: Audience) -> None:
@@ -63,6 +56,8 @@ class _ItemWriter:
         self._runs = [run for each in step.rounds for run in each.runs]
         self._shown: EventRun | None = None
         self._words = ""
+        self.changes: list[ChangeLine] = []
+        """The changes of the cluster that the built item blames."""
         if step.runs:
             self._shown = _main_run(step) if step.wait else self._runs[0].merged_with(self._runs[1:])
             self._time = (past.is_snapshot and _creation_time(step)) or step.runs[0].first.at
@@ -76,6 +71,7 @@ class _ItemWriter:
         self._writers = [WaitWriter(waits, past, audience) for waits in by_cause.values()]
 
     def build_item(self, summary: str) -> StoryItem:
+        """`summary` is that of the story, which the item's `brief_wait` does not repeat."""
         lines = [*self._event_lines(), *(line for each in self._writers for line in self._wait_lines(each))]
         first_line, *further_lines = texts = [line.text for line in lines]
         findings = self._findings()
@@ -166,6 +162,7 @@ class _ItemWriter:
     def _blame_lines(self, wait: StoryWait) -> Iterator[StoryLine]:
         blame = self._past.blame_of(wait)
         for line in change_lines(render_changes(blame, self._audience)):
+            self.changes.append(line)
             words = line.describe(lambda time: f"at {truncate_to_seconds(time)}")
             yield StoryLine(LineKind.CHANGE, f"changed {words}")
         if blame.limits:

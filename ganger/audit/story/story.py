@@ -9,7 +9,7 @@ from msgspec import UNSET
 from ganger.audit.periods.blockers import Blockers
 from ganger.audit.periods.items import Life
 from ganger.audit.periods.wording import render_life
-from ganger.audit.story.item_texts import build_story_item, type_of_step
+from ganger.audit.story.item_texts import ItemWriter, type_of_step
 from ganger.audit.story.items import LineKind, StoryItem, StoryPage
 from ganger.audit.story.past_job import PastJob
 from ganger.audit.story.standing import describe_standing
@@ -28,6 +28,7 @@ from ganger.interpreting.findings.stops import JobStops
 from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader
 from ganger.interpreting.workloads.jobs.registry import REPEATING_KINDS
 from ganger.store.skipped_damage import skipping_damage
+from ganger.why.answer.shown_changes import ChangeLine
 from ganger.why.doors.audit import render_stops
 
 _JOB: Final = BatchJobReader.declared
@@ -44,11 +45,13 @@ def build_story_page(
     newest_first: bool = False,
     sees: Callable[[str], bool] = always_visible,
     on_blockers: Callable[[Blockers], None] = lambda _: None,
+    on_changes: Callable[[list[ChangeLine]], None] = lambda _: None,
 ) -> StoryPage:
     """Return one page of a job's summarized history, optionally filtered by event type.
 
     Items are built from the whole excerpt, so paging does not change them. The callback `on_blockers` gets
     the jobs that were in the way in each period of `life`, including those hidden from the user.
+    `on_changes` gets the changes of the cluster that each item of the page blames.
     """
     past, audience = PastJob(excerpt, sees), Audience(excerpt.ref.namespace, sees)
     every: dict[int, tuple[StoryStep, ObjectLife] | StoryItem] = {}
@@ -73,10 +76,14 @@ def build_story_page(
     page = (every[position] for position in page_positions()[:limit])
     has_life = bool(excerpt.object_lifetimes and past.can_run)
     summary = _story_summary(past, past.stops_of(excerpt.object_lifetimes[-1]), audience) if has_life else ""
-    items = tuple(
-        each if isinstance(each, StoryItem) else build_story_item(*each, past, audience, summary)
-        for each in page
-    )
+
+    def build_item(step: StoryStep, life: ObjectLife) -> StoryItem:
+        writer = ItemWriter(step, life, past, audience)
+        item = writer.build_item(summary)
+        on_changes(writer.changes)
+        return item
+
+    items = tuple(each if isinstance(each, StoryItem) else build_item(*each) for each in page)
     following = items[-1].position if len(items) < len(page_positions()) else None
     if not has_life:
         return StoryPage(items=items, next=following, notes=damage_notes() or UNSET)

@@ -12,7 +12,7 @@ from ganger.domain.events import GapCause, GroupAttempted, GroupFinding, NotWatc
 from ganger.domain.kube.messages import PREEMPTED, scheduler_in_disruption_text
 from ganger.domain.kube.resources import to_quantity
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.kube.wording import by_count, count_noun, first_few
+from ganger.domain.kube.wording import by_count, count_noun, first_few, format_positions
 from ganger.domain.state.stored_manifests import read_group, read_node, read_status
 from ganger.interpreting.describing.change_words import describe_fields
 from ganger.interpreting.describing.claim_bindings import claim_binding_status_fields
@@ -265,7 +265,7 @@ def _manifest_summary_suffix(payload: ev.Added | ev.Updated, manifest: msgspec.R
 
 
 def _describe_attempt(attempt: ev.GroupAttempted, subject: str, findings: ev.GroupAttempted) -> str:
-    again = "" if attempt.same_as is None else f" (same result as at position {attempt.same_as})"
+    again = "" if attempt.same_as is None else f" (same result as at {format_positions([attempt.same_as])})"
     return f"attempt {attempt.number}: {describe_attempt_result(attempt, subject, findings, again)}"
 
 

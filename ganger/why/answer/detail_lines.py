@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from ganger.domain.kube.readable_amounts import readable_quantity
-from ganger.domain.kube.wording import by_count, count_noun
+from ganger.domain.kube.wording import by_count, count_noun, format_positions
 from ganger.domain.objects import POD_GROUP
 from ganger.interpreting.describing.figures import (
     Attempt,
@@ -50,7 +50,9 @@ def queue_position_text(line: QueuePlace) -> str:
 
 def describe_attempt_log_position(attempt: Attempt) -> str:
     is_repeated = attempt.findings_position != attempt.position
-    same = f", with the same result as at position {attempt.findings_position}" if is_repeated else ""
+    same = (
+        f", with the same result as at {format_positions([attempt.findings_position])}" if is_repeated else ""
+    )
     return f"based on position {attempt.snapshot_position}, {attempt.scheduler}{same}"
 
 

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.kube.times import rfc3339_micro
-from ganger.domain.kube.wording import by_count, first_few
+from ganger.domain.kube.wording import by_count, first_few, format_positions
 from ganger.interpreting.findings.changes import Action, Blame, BlamedHarm, Change, Operation
 from ganger.why.answer.explanation import BlamedChange, WholeOperation
 
@@ -193,24 +193,19 @@ class ChangeLine(NamedTuple):
         if not self.positions:
             return f"{lead}: {self.summary}{mark}"
         if self.first_position is None:
-            where = self._list_positions(all_positions=all_positions)
+            where = format_positions(self.positions, every=all_positions)
         else:
             part = self.describe_part_to_undo(all_positions=all_positions)
-            where = f"from position {self.first_position}; {part}"
+            where = f"from {format_positions([self.first_position])}; {part}"
         return f"{lead}: {self.summary} ({where}){mark}"
 
     def describe_part_to_undo(self, *, all_positions: bool = False) -> str:
         """Say which part of a larger operation the job needs undone, with its positions."""
-        positions = self._list_positions(all_positions=all_positions)
+        positions = format_positions(self.positions, every=all_positions)
         verdict = "is enough" if self.is_only_cause else "is part of the remedy"
         if self.cordoned_nodes:
             return f"uncordoning {first_few(self.cordoned_nodes)} {verdict}, see {positions}"
         return f"undoing the part at {positions} {verdict}"
-
-    def _list_positions(self, *, all_positions: bool) -> str:
-        positions = [str(each) for each in self.positions]
-        listed = ", ".join(positions) if all_positions else first_few(positions)
-        return f"{by_count(len(positions), 'position', 'positions')} {listed}"
 
 
 def change_lines(changes: Sequence[BlamedChange]) -> list[ChangeLine]:

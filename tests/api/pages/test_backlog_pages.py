@@ -231,6 +231,10 @@ def test_no_page_labels_a_kueue_workload_as_a_podgroup(backlog: Api) -> None:
     assert "says of Workload job-train" in " ".join(each.get("details", "") for each in told)
 
 
+def test_sentence_links_the_cluster_queue_that_it_names(backlog: Api) -> None:
+    assert '<a class="named" href="/ui/quota?queue=n04-a">ClusterQueue n04-a</a>' in _html(backlog, TRAIN)
+
+
 def test_quota_page_paginates_its_queues_and_their_waiting_jobs(
     backlog: Api, monkeypatch: pytest.MonkeyPatch
 ) -> None:
