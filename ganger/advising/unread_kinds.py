@@ -1,5 +1,6 @@
 """The kinds about volumes and devices that were not read, and how to get them."""
 
+import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Final
@@ -77,7 +78,7 @@ def doubting_not_found(state: State, namespace: str) -> Iterator[None]:
 
 def _kubectl_get_clause(kinds: Iterable[Kind]) -> str:
     plurals = ",".join(dict.fromkeys(kind.plural for kind in kinds))
-    return f"with `kubectl get {plurals} -A -o yaml` and give that file, too"
+    return f"with `kubectl get {shlex.quote(plurals)} -A -o yaml` and give that file, too"
 
 
 def describe_unread_kinds(state: State, kinds: Sequence[Kind]) -> str:

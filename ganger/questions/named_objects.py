@@ -4,6 +4,7 @@ A name is `NAME`, `KIND/NAME`, `NAMESPACE/NAME` or `KIND/NAMESPACE/NAME`. Of two
 the cluster has had such an object, and else a namespace. `history/lookup/` does the searching.
 """
 
+import shlex
 from collections.abc import Callable, Iterable, Sequence
 from enum import StrEnum
 from functools import cached_property, partial
@@ -204,7 +205,8 @@ class NameResolver:
         note = f"the gang {gang} has no Pods, so this is about {title}, which declares it"
         if self._purpose is not Purpose.OBJECT:
             return ResolvedName(job.subject, job.subject, (note,), gang)
-        text = f"the gang {gang} has no Pods and no PodGroup; {title} declares it: see `ganger why {title}`"
+        hint = f"see `ganger why {shlex.quote(title)}`"
+        text = f"the gang {gang} has no Pods and no PodGroup; {title} declares it: {hint}"
         no_object = NotFound(text, name=gang, group=POD_GROUP.group, kind=POD_GROUP.plural)
         if not declaration.is_sole:
             raise no_object

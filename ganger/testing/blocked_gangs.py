@@ -4,6 +4,7 @@ Whether a gang can start is counted in `logged_objects.py`. Its time begins anew
 be a further loss: of one of its Pods, of any group, of the configuration, or the deletion of a node.
 """
 
+import shlex
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
@@ -66,7 +67,7 @@ class BlockedGangs:
             if obstacle and now >= end:
                 what = f"{gang} has {kind} after holdForLostMember, although it cannot start: {obstacle}."
                 unequal = Unequal(f"its nodes at {rfc3339(now)}", nodes, f"none since {rfc3339(end)}")
-                sides, command = ("found", "the rule needs"), f"ganger why {gang} -f {{log}}"
+                sides, command = ("found", "the rule needs"), f"ganger why {shlex.quote(gang)} -f {{log}}"
                 return Difference(what, self._position, unequal, sides, "rules", command=command)
         return None
 

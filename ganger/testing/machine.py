@@ -9,6 +9,7 @@ A run ends with the step that fails. If `run_endings.py` makes it go on, it skip
 raises its first error later.
 """
 
+import shlex
 import sys
 import weakref
 from collections import Counter
@@ -402,7 +403,7 @@ class ClusterMachine(RuleBasedStateMachine):
             made = decide_ignoring_queue_state(self.state, entity, self.clock.now()).payloads[1]
             unequal = Unequal(f"entities[{entity!r}]", "waits for a change", summarize_event(made, ""))
             what, sides = f"{entity} waits although it could start.", ("in the queue", "in a new attempt")
-            command = f"ganger why {entity} -f {{log}}"
+            command = f"ganger why {shlex.quote(entity)} -f {{log}}"
             assert_no_difference(
                 Difference(what, self.state.position, unequal, sides, command=command), self._log
             )

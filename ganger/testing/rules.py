@@ -4,6 +4,7 @@ A decision is judged twice. Whether it was the entity's turn is judged at the de
 binds and evicts is judged where it was committed, which can be after newer events.
 """
 
+import shlex
 from collections.abc import Callable, Sequence
 from itertools import takewhile, zip_longest
 from typing import Final
@@ -56,7 +57,7 @@ class RuleCheck:
                 why = "it is not gated" if entity.backoff_us is None else "a change could help it"
                 what = f"{name} is not tried at {rfc3339(now)}, although {why} and it is not in backoff."
                 unequal = Unequal("its next attempt", "none is due", "at once")
-                command = f"ganger why {name} -f {{log}}"
+                command = f"ganger why {shlex.quote(name)} -f {{log}}"
                 return Difference(what, len(self.events), unequal, _SIDES, "rules", command=command)
         return None
 

@@ -109,4 +109,7 @@ class StoryPage(msgspec.Struct, frozen=True, kw_only=True, tag=True, tag_field="
 
     def opening_lines(self, job: Ref, title: str = "") -> list[str]:
         """Return the summary as whole sentences, such as `Job ml/train succeeded.`; none if it has none."""
-        return f"{title or format_subject(job.subject)} {self.summary}.".split("\n") if self.summary else []
+        if not self.summary:
+            return []
+        standing, *further = f"{self.summary}.".split("\n")
+        return [f"{title or format_subject(job.subject)} {standing}", *further]

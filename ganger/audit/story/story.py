@@ -134,7 +134,8 @@ def _story_summary(past: PastJob, stops: JobStops, audience: Audience) -> str:
     if past.excerpt.ref.kind in REPEATING_KINDS:
         return _summary_of_newest_job(past.excerpt, lives[-1], audience)
     standing = describe_standing(past, lives[-1], audience)
-    return ".\n".join(filter(None, (standing, ". ".join(_sentences_on_life(past, stops)))))
+    lines = filter(None, (standing, ". ".join(_sentences_on_life(past, stops))))
+    return ".\n".join(" ".join(line.splitlines()) for line in lines)  # a name or a message may have breaks
 
 
 def _sentences_on_life(past: PastJob, stops: JobStops) -> Iterator[str]:
@@ -161,4 +162,4 @@ def _summary_of_newest_job(cron_job: Excerpt, life: ObjectLife, audience: Audien
     job = Ref.parse(f"{_JOB.kind.name}/{newest}")
     past = PastJob(replace(cron_job, ref=job, uid=None), audience.sees)
     summary = _story_summary(past, past.stops_of(past.excerpt.object_lifetimes[-1]), audience)
-    return f"last created Job {job.name}, which {summary}"
+    return f"last created Job {' '.join(job.name.splitlines())}, which {summary}"

@@ -1,5 +1,6 @@
 """`ganger reproduce`."""
 
+import shlex
 import signal
 from collections import Counter
 from dataclasses import replace
@@ -108,5 +109,7 @@ def _print_summary(reproduction: "Reproduction") -> None:
     for note in reproduction.notes:
         print_note(note)
     job = reproduction.job
-    question = f"ganger why {job.kind.lower()}/{job.name} -n {job.namespace} -f FILE"
+    question = shlex.join(
+        ("ganger", "why", f"{job.kind.lower()}/{job.name}", "-n", job.namespace, "-f", "FILE")
+    )
     print_note(f"`{question}` gives the same answer: {reproduction.answer}")

@@ -1,5 +1,6 @@
 """`ganger simulate`."""
 
+import shlex
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -59,6 +60,6 @@ def command(
     if summary.longest is not None:
         kind, _, key = summary.longest.partition("/")
         namespace, _, name = key.partition("/")
-        name += "" if namespace == NAMESPACE else f" -n {namespace}"
+        name = shlex.join([name] if namespace == NAMESPACE else [name, "-n", namespace])
         at = "" if summary.first_rejection is None else f" --at {summary.first_rejection}"
         print_note(f"Try: `ganger why {kind}/{name}{at}`, `ganger history {kind} {name}`, `ganger replay`")

@@ -1,5 +1,6 @@
 """The tree of queues as text: a headline, tables of figures and of jobs, and the notes on each queue."""
 
+import shlex
 from collections.abc import Iterator, Sequence
 from typing import Final
 
@@ -116,4 +117,4 @@ def _job_rows(queue: str, state: str, jobs: Sequence[QuotaJob], most: int | None
     for job in shown:
         yield queue, job_name(job), state, job.since or "-", job.amounts_in_words() or "-"
     if more := len(jobs) - len(shown):
-        yield queue, f"and {more} more", state, "-", f"see `{hint_command(f'quota {queue}')}`"
+        yield queue, f"and {more} more", state, "-", f"see `{hint_command(f'quota {shlex.quote(queue)}')}`"

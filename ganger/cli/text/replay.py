@@ -1,5 +1,6 @@
 """The result of a replay as text."""
 
+import shlex
 from collections.abc import Iterator, Sequence
 
 from ganger.cli.console import align_columns
@@ -123,7 +124,7 @@ def _inspection_commands(divergence: Divergence) -> list[str]:
     assert divergence.entity is not None
     kind, _, key = divergence.entity.partition("/")
     namespace, _, name = key.partition("/")
-    target = f"{kind} {name} -n {namespace}"
+    target = shlex.join((kind, name, "-n", namespace))
     return [
         hint_command(f"why {target} --at {divergence.attempt}"),
         hint_command(f"get nodes,pods -A --at {divergence.snapshot}"),

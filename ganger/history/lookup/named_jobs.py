@@ -4,6 +4,7 @@ Where no job is known as such, the answer is a Pod or a group, as `find_gangs_an
 `find_by_partial_name` find them.
 """
 
+import shlex
 from collections.abc import Callable, Iterator, Sequence
 from difflib import get_close_matches
 from itertools import islice
@@ -132,7 +133,7 @@ class JobFinder:
             if not any(part.manifest for part in view.parts):
                 raise
             title = f"{normalize_kind(job.kind)}/{job.key}"
-            text = f"{title} has no Pods and no PodGroup: see `ganger why {title}`"
+            text = f"{title} has no Pods and no PodGroup: see `ganger why {shlex.quote(title)}`"
             raise NotFound(text, name=job.name, kind=job.kind) from error
 
     def _prefer_job_over_matches(self, matches: list[FoundObject], text: str) -> NameMatch:

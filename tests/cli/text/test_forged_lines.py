@@ -1,6 +1,9 @@
 """A message of a cluster cannot pass for lines of ganger, control the terminal or turn the text around."""
 
 import json
+import re
+import shlex
+from pathlib import Path
 
 import pytest
 import yaml
@@ -42,6 +45,29 @@ def test_cluster_message_cannot_inject_lines_or_control_characters(ganger, saved
     assert "no room" in out
     assert not set(UNSAFE) & set(out)
     assert not any(line.lstrip().startswith("forged") for line in out.splitlines())
+
+
+def _image_pull(tmp_path, *, job="train", image="trainer:v9"):
+    """Save the example of a Job whose image cannot be pulled, with other names."""
+    text = (Path(__file__).parents[3] / "examples/clusters/image-pull.json").read_text()
+    text = re.sub(r"\btrain\b", lambda _: json.dumps(job)[1:-1], text)
+    path = tmp_path / "cluster.json"
+    path.write_text(text.replace("127.0.0.1:5000/trainer:v9", json.dumps(image)[1:-1]))
+    return str(path)
+
+
+def test_a_line_break_in_a_name_does_not_begin_a_line_of_a_story(ganger, tmp_path):
+    saved = _image_pull(tmp_path, image="v9\nforged")
+    out = ganger("history", "job/train", "-n", "research", "--story", "-f", saved).out
+    assert "forged" in out
+    assert not any(line.startswith("forged") for line in out.splitlines())
+
+
+def test_a_shell_reads_the_name_in_a_printed_command_as_one_word(ganger, tmp_path):
+    name = "it's;$HOME"
+    err = ganger("reproduce", f"job/{name}", "-n", "research", "-f", _image_pull(tmp_path, job=name)).err
+    (command,) = re.findall("`(ganger why [^`]*)`", err)
+    assert shlex.split(command) == ["ganger", "why", f"job/{name}", "-n", "research", "-f", "FILE"]
 
 
 def test_continuation_lines_of_a_note_get_a_bar_prefix(capsys):
