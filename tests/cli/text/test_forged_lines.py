@@ -64,7 +64,7 @@ def test_a_line_break_in_a_name_does_not_begin_a_line_of_a_story(ganger, tmp_pat
 
 
 def test_a_shell_reads_the_name_in_a_printed_command_as_one_word(ganger, tmp_path):
-    name = "it's;$HOME"
+    name = "it's;$(id)"
     err = ganger("reproduce", f"job/{name}", "-n", "research", "-f", _image_pull(tmp_path, job=name)).err
     (command,) = re.findall("`(ganger why [^`]*)`", err)
     assert shlex.split(command) == ["ganger", "why", f"job/{name}", "-n", "research", "-f", "FILE"]
