@@ -9,6 +9,7 @@ from ganger.api.access import AccessPolicy
 from ganger.api.auth import sign_in
 from ganger.api.auth.guard import AuthGuard
 from ganger.api.auth.rules import OPEN_PATHS
+from ganger.api.body_turns import BodyLimits, BodyTurns
 from ganger.api.cluster_prefix import ClusterPrefixMiddleware
 from ganger.api.clusters import Clusters
 from ganger.api.compression import GzipMiddleware
@@ -162,6 +163,7 @@ def create_app(
     add_wrong_path_handlers(app)
     app.add_middleware(FastPath)
     app.add_middleware(TenantFilter)
+    app.add_middleware(BodyTurns)
     app.add_middleware(AuthGuard, routes=app.routes)
     app.add_middleware(ClusterPrefixMiddleware)
     app.add_middleware(GzipMiddleware)
@@ -174,5 +176,6 @@ def attach_clusters(app: Application, clusters: Clusters, policy: AccessPolicy) 
     app.state.clusters = clusters
     app.state.policy = policy
     app.state.slots = ServerConcurrencyLimits()
+    app.state.body_limits = BodyLimits()
     if policy.authority is not None:
         clusters.index_names()

@@ -12,20 +12,18 @@ import msgspec
 from fastapi import Request
 from starlette.requests import ClientDisconnect
 
+from ganger.api.body_turns import MAX_BODY_BYTES, SMALL_BODY_BYTES, body_turn_of
 from ganger.api.cross_site import is_from_browser
 from ganger.api.errors import RequestEntityTooLarge, UnsupportedMediaType, bad_value_error
 from ganger.api.protobuf import PROTOBUF, UnknownKind, read_protobuf
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import Kind
-from ganger.interpreting.admission.documents import parse_json_value, read_documents
+from ganger.interpreting.admission.documents import count_json_collections, parse_json_value, read_documents
 
 Parsed = TypeVar("Parsed")
 
-MAX_BODY_BYTES = 3 * 1024 * 1024
-"""The same limit as in Kubernetes' API server."""
-
-SMALL_BODY_BYTES = 64 * 1024
-"""Bytes of JSON below which reading and admission are too short to make other requests wait."""
+MAX_COLLECTIONS = 200_000
+"""Most objects and lists in a body. An empty one has two bytes, and needs hundreds during admission."""
 
 MAX_YAML_VALUES = 50_000
 """Most values of a body in YAML, which takes fifty times as long to read as JSON."""
@@ -39,11 +37,15 @@ MEDIA_TYPES = (_JSON, "application/yaml")
 
 
 async def parse_body_object(request: Request) -> dict[str, Any] | None:
-    """The one object in the body; None if the body is empty.
+    """The one object in the body, parsed in its turn. Raises as `read_body_in_turn` and `parse_object`."""
+    return await parse_object(request, await read_body_in_turn(request))
+
+
+async def parse_object(request: Request, body: bytes) -> dict[str, Any] | None:
+    """The one object in the `body` of `request`; None if the body is empty.
 
     Raises RequestEntityTooLarge, UnsupportedMediaType, and BadRequest with line and column.
     """
-    body = await read_body(request)
     if not body.strip():
         return None
     media_type = media_type_of(request)
@@ -51,7 +53,8 @@ async def parse_body_object(request: Request) -> dict[str, Any] | None:
         media_type = _JSON
     if media_type == PROTOBUF:
         with suppress(UnknownKind):
-            return read_protobuf(body)
+            read = partial(read_protobuf, body)
+            return read() if len(body) < SMALL_BODY_BYTES else await read_in_thread(read)
     if media_type not in MEDIA_TYPES:
         raise media_type_error(MEDIA_TYPES, f" (got {media_type or 'no Content-Type'})")
     if media_type == _JSON and len(body) < SMALL_BODY_BYTES:
@@ -101,23 +104,44 @@ def media_type_error(accepted: Iterable[str], why: str = "") -> UnsupportedMedia
     )
 
 
+async def read_body_in_turn(request: Request) -> bytes:
+    """Return the bytes of the body once they may be parsed. Raises RequestEntityTooLarge, TooManyRequests."""
+    body = await read_body(request)
+    # YAML can expand, and an update also works on the stored object.
+    is_whole_object = request.method == "POST" and media_type_of(request) == _JSON
+    await body_turn_of(request).wait(
+        len(body) if is_whole_object or len(body) < SMALL_BODY_BYTES else MAX_BODY_BYTES
+    )
+    return body
+
+
 async def read_body(request: Request) -> bytes:
-    """The bytes of the body. Raises RequestEntityTooLarge."""
+    """The bytes of the body. Raises RequestEntityTooLarge, TooManyRequests."""
     length = request.headers.get("content-length", "0")
     if length.isdecimal() and int(length) > MAX_BODY_BYTES:
         raise _too_large_error()
-    body = bytearray()
+    body, turn = bytearray(), body_turn_of(request)
     try:
         async for chunk in request.stream():
             body += chunk
             if len(body) > MAX_BODY_BYTES:
                 raise _too_large_error()
+            turn.count_received(len(chunk))
     except ClientDisconnect as error:
         raise BadRequest("body: the connection ended before it") from error
     return bytes(body)
 
 
+def check_collections(body: bytes) -> None:
+    """Raise RequestEntityTooLarge if a body that is JSON has more than `MAX_COLLECTIONS`."""
+    if len(body) > MAX_COLLECTIONS and count_json_collections(body) > MAX_COLLECTIONS:
+        raise RequestEntityTooLarge(
+            f"Request entity too large: limit is {MAX_COLLECTIONS} objects and lists in one body"
+        )
+
+
 def _decode_body(body: bytes, media_type: str) -> dict[str, Any]:
+    check_collections(body)  # JSON is also read as such if it is sent as YAML
     if media_type == _JSON:
         _check_json(body)
     documents = read_documents(body, "body", most_of_yaml=MAX_YAML_VALUES)

@@ -12,7 +12,7 @@ from starlette.exceptions import HTTPException
 
 from ganger.api.kubernetes.resource import served_versions_of
 from ganger.api.replies import json_reply
-from ganger.domain.errors import BadRequest, GangerError, NotFound, Refused
+from ganger.domain.errors import BadRequest, GangerError, NotFound, Refused, drop_tracebacks
 from ganger.domain.kube.kinds import KINDS
 from ganger.worker.error_status import http_status_code, status_body
 
@@ -168,6 +168,7 @@ async def handle_ganger_error(request: Request, error: Exception) -> Response:
         log.warning("%s %s: %s", request.method, request.url.path, error)
     elif reply.status_code >= 500:
         log.error("%s %s: %s", request.method, request.url.path, error, exc_info=error.__cause__)
+    drop_tracebacks(error)
     return reply
 
 

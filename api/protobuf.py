@@ -7,10 +7,14 @@ Source: generated.proto of k8s.io/api and k8s.io/apimachinery, Kubernetes 1.37.
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final, NamedTuple, TypeAlias
 
+from ganger.api.errors import RequestEntityTooLarge
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.times import EARLIEST, LATEST, SECOND, rfc3339
 
 PROTOBUF: Final = "application/vnd.kubernetes.protobuf"
+
+MAX_PROTOBUF_BYTES: Final = 400 << 10
+"""An object in a list needs only two bytes, so this allows about as many as a body in JSON may have."""
 
 _MAGIC: Final = b"k8s\x00"
 
@@ -36,7 +40,7 @@ class UnknownKind(Exception):
 
 
 def read_protobuf(body: bytes) -> dict[str, Any]:
-    """Decode a Kubernetes protobuf body into its JSON form. Raises BadRequest or UnknownKind."""
+    """Decode a Kubernetes protobuf body into its JSON form. Raises a Refused or UnknownKind."""
     if not body.startswith(_MAGIC):
         raise BadRequest("body: not Kubernetes protobuf: it does not begin with k8s\\0")
     envelope = _decode_message(body[len(_MAGIC) :], _ENVELOPE)
@@ -44,6 +48,10 @@ def read_protobuf(body: bytes) -> dict[str, Any]:
     message = _KINDS.get((type_meta.get("apiVersion", ""), type_meta.get("kind", "")))
     if message is None:
         raise UnknownKind
+    if len(body) > MAX_PROTOBUF_BYTES:
+        raise RequestEntityTooLarge(
+            f"Request entity too large: limit is {MAX_PROTOBUF_BYTES} for protobuf: use JSON"
+        )
     return {**type_meta, **_decode_message(envelope.get("raw", b""), message)}
 
 

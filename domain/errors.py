@@ -126,3 +126,18 @@ class Unfoldable(GangerError):
     def __init__(self, message: str, index: int) -> None:
         super().__init__(message)
         self.index = index
+
+
+def drop_tracebacks(error: BaseException) -> None:
+    """Let go of the frames of an error and of its causes, and so of all that their variables hold.
+
+    An error that was kept in a variable or a Future is in a reference cycle with them. They would stay in
+    memory until the garbage collector next runs, which depends on the number of objects, not on their size.
+    """
+    seen: list[BaseException] = []
+    pending: list[BaseException | None] = [error]
+    while pending:
+        if (each := pending.pop()) is not None and each not in seen:
+            seen.append(each)
+            each.__traceback__ = None
+            pending += (each.__cause__, each.__context__)

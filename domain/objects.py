@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, Final, Generic, Literal, TypeAlias, TypeV
 import msgspec
 from msgspec.structs import replace
 
+from ganger.domain.caches import bounded_cache
 from ganger.domain.devices.resource_claims import ClaimEntry
 from ganger.domain.events import Deletion, Wait
 from ganger.domain.kube.pod_affinity import Peer
@@ -137,7 +138,7 @@ _ONLY_FINALIZERS = RarePodFields(held_back=True)
 """Shared too: each Pod of a Job has a finalizer."""
 
 
-@lru_cache(maxsize=1024)
+@bounded_cache(1024, key_bytes=2048)
 def _rare_fields_with_wait(exceptions: RarePodFields, wait: Wait | None) -> RarePodFields:
     """Return the rare Pod fields with `wait` replaced, cached so that equal Pods share one record."""
     made = replace(exceptions, wait=wait)

@@ -15,6 +15,7 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from ganger.api.access import CLUSTER_KEY, user_access_of
 from ganger.api.bodies import read_manifest
+from ganger.api.body_turns import body_turn_of
 from ganger.api.clusters import Clusters
 from ganger.api.errors import handle_ganger_error
 from ganger.api.kubernetes import writing
@@ -80,7 +81,9 @@ def _make_create_handler(served: ServedCluster, resource: Resource, namespace: s
     async def create(request: Request) -> Response:
         manifest = await read_manifest(request, resource.kind, resource.api_version)
         as_user = served.as_user(user_access_of(request).user)
-        return await writing.create(as_user, unknown, namespace, manifest, dry_run=False)
+        return await writing.create(
+            as_user, unknown, namespace, manifest, body_turn_of(request), dry_run=False
+        )
 
     return create
 

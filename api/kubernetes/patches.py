@@ -13,14 +13,14 @@ from jsonpatch import JsonPatch, JsonPatchException
 from jsonpointer import JsonPointer, JsonPointerException
 
 from ganger.api.bodies import (
-    MAX_BODY_BYTES,
-    SMALL_BODY_BYTES,
+    check_collections,
     json_size,
     media_type_error,
     media_type_of,
-    read_body,
+    read_body_in_turn,
     read_in_thread,
 )
+from ganger.api.body_turns import MAX_BODY_BYTES, SMALL_BODY_BYTES
 from ganger.api.errors import RequestEntityTooLarge
 from ganger.api.kubernetes.strategic_merge import merge_rules_of, strategic_merge
 from ganger.domain.errors import BadRequest, FieldError, Invalid
@@ -55,15 +55,16 @@ class Patch:
 async def read_patch(request: Request, kind: Kind) -> Patch:
     """The patch in the body, for an object of `kind`.
 
-    Raises UnsupportedMediaType, RequestEntityTooLarge, and BadRequest where the body is no such patch.
+    Raises UnsupportedMediaType, RequestEntityTooLarge, TooManyRequests, and BadRequest for a wrong patch.
     """
     media_type = media_type_of(request)
     if media_type not in PATCH_TYPES:
         raise media_type_error(PATCH_TYPES, _NO_APPLY if media_type in _APPLY else "")
-    body = await read_body(request)
+    body = await read_body_in_turn(request)
     is_short = len(body) < SMALL_BODY_BYTES
 
     def parse() -> Patch:
+        check_collections(body)
         patch = parse_json_value(body, "error decoding patch")
         change = _parse_patch(patch, media_type, kind)
         has_copies = media_type == JSON_PATCH and any(step["op"] == "copy" for step in patch)

@@ -3,14 +3,14 @@
 import asyncio
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
 from functools import partial
 from typing import Any, Final, TypeVar
 
 import msgspec
 from fastapi.responses import Response
 
-from ganger.api.bodies import MAX_BODY_BYTES, SMALL_BODY_BYTES, ensure_type_meta, json_size
+from ganger.api.bodies import ensure_type_meta, json_size
+from ganger.api.body_turns import MAX_BODY_BYTES, SMALL_BODY_BYTES, BodyTurn
 from ganger.api.errors import RequestEntityTooLarge, bad_value_error
 from ganger.api.kubernetes.listing import ListPage
 from ganger.api.kubernetes.patches import Change
@@ -20,7 +20,7 @@ from ganger.api.kubernetes.unknown_fields import FieldValidation
 from ganger.api.replies import json_reply
 from ganger.api.served_cluster import ServedCluster
 from ganger.api.url_parameters import MAX_INT64
-from ganger.domain.errors import BadRequest, NotFound
+from ganger.domain.errors import BadRequest, NotFound, drop_tracebacks
 from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.alpha_groups import to_stored_version, with_alpha_version_of
 from ganger.domain.kube.kinds import POD, Kind, conflict_error, not_found_error
@@ -136,6 +136,7 @@ async def create(
     unknown: FieldValidation,
     namespace: str | None,
     manifest: dict[str, Any],
+    turn: BodyTurn,
     *,
     dry_run: bool,
 ) -> Response:
@@ -145,13 +146,15 @@ async def create(
     def prepare() -> Admission:
         unknown.reject_unknown_if_strict(manifest)
         batch = _current_batch(served)
-        admission = batch.admission_of_new_object(manifest, namespace=namespace)
+        admission = _limit_size(batch.admission_of_new_object(manifest, namespace=namespace))
         return PreparedAdmission(admission, batch, served.cluster.lock)
 
-    if json_size(manifest) < SMALL_BODY_BYTES:  # a change of thread would cost more than its admission
+    size = json_size(manifest)
+    if size < SMALL_BODY_BYTES:  # a change of thread would cost more than its admission
         unknown.reject_unknown_if_strict(manifest)
         prepared = None
     else:
+        await turn.wait(size)
         prepared = await _prepare_in_thread(prepare)
     answer = await _submit_request(
         served,
@@ -168,6 +171,7 @@ async def replace(
     namespace: str | None,
     name: str,
     change: Change,
+    turn: BodyTurn,
     *,
     is_small: bool,
     status: bool,
@@ -190,9 +194,12 @@ async def replace(
 
     answer = None
     if is_small:
-        with suppress(_LargeObject):
+        try:
             answer = await submit(partial(replacing, only_if_small=True))
+        except _LargeObject as large:
+            drop_tracebacks(large)
     if answer is None:
+        await turn.wait(MAX_BODY_BYTES)
         prepared = await _prepare_in_thread(
             lambda: PreparedAdmission(replacing, _current_batch(served), served.cluster.lock)
         )
@@ -241,9 +248,12 @@ async def delete_collection(
 
     async def delete_one(manifest: dict[str, Any]) -> None:
         metadata = manifest["metadata"]
-        with suppress(NotFound):  # another client was faster
-            namespace, name = metadata.get("namespace"), metadata["name"]
-            await delete(served, resource, namespace, name, options, dry_run=dry_run)
+        try:
+            await delete(
+                served, resource, metadata.get("namespace"), metadata["name"], options, dry_run=dry_run
+            )
+        except NotFound as gone:  # another client was faster
+            drop_tracebacks(gone)
 
     await asyncio.gather(*map(delete_one, found.items))
     return json_reply(page_to_list_body(found, resource))
@@ -348,6 +358,21 @@ class ReplaceRequest:
         _check_growth(admitted, current.stored)
         self.manifest, self.version = manifest, current.shown["metadata"].get("resourceVersion")
         return admitted
+
+
+def _limit_size(admission: Admission) -> Admission:
+    """Return an admission that refuses a new object if its defaults grow it beyond the limit on a body."""
+
+    def admit_within_limit(view: RequestView) -> admit.Admitted:
+        admitted = admission(view)
+        if (size := json_size(admitted.object)) > MAX_BODY_BYTES:
+            raise RequestEntityTooLarge(
+                f"Request entity too large: with its defaults, the object would have {size} bytes,"
+                f" limit is {MAX_BODY_BYTES}"
+            )
+        return admitted
+
+    return admit_within_limit
 
 
 def _check_growth(admitted: admit.Admitted, stored: Mapping[str, Any]) -> None:

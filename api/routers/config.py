@@ -33,7 +33,7 @@ def config(served: ExistingCluster, at: At = None) -> Response:
 @router.put(
     "/config",
     summary="Configure the scheduler",
-    responses=openapi_responses(Configuration, 400, 413, 415, 422),
+    responses=openapi_responses(Configuration, 400, 413, 415, 422, 429),
     openapi_extra={"requestBody": {"required": True, "content": _BODY}},
 )
 async def configure(request: Request, served: AnyCluster, dry_run: DryRun = None) -> Response:

@@ -8,7 +8,8 @@ from fastapi.responses import Response
 from pydantic import BaseModel, Field
 from starlette.concurrency import run_in_threadpool
 
-from ganger.api.bodies import SMALL_BODY_BYTES, json_size, parse_body_object, read_manifest
+from ganger.api.bodies import json_size, parse_body_object, read_manifest
+from ganger.api.body_turns import SMALL_BODY_BYTES, body_turn_of
 from ganger.api.concurrency_limits import (
     LARGE_LIST_SIZE,
     PastStateRoute,
@@ -49,7 +50,7 @@ DRY_RUN_HELP = "`All`: validate, and change nothing"
 GRACE_HELP = "0: at once; default: that of the object"
 
 _READ_ERRORS = (400, 404, 410, 422, 429)
-_WRITE_ERRORS = (400, 403, 404, 409, 413, 415, 422)
+_WRITE_ERRORS = (400, 403, 404, 409, 413, 415, 422, 429)
 
 Get = Annotated[GetQuery, Query()]
 List = Annotated[ListQuery, Query()]
@@ -172,7 +173,8 @@ def _add_write_routes(router: APIRouter, resource: Resource) -> None:
         manifest = await read_manifest(request, kind, resource.api_version)
         unknown = FieldValidation(resource, parse_field_validation(options.field_validation))
         dry = writing.is_dry_run(options.dry_run)
-        return await writing.create(served, unknown, _path_namespace(request), manifest, dry_run=dry)
+        place, turn = _path_namespace(request), body_turn_of(request)
+        return await writing.create(served, unknown, place, manifest, turn, dry_run=dry)
 
     _add_put_and_patch_routes(router, resource, resource.item, f"a {kind.name}", status=False)
     if "deletecollection" in resource.verbs:
@@ -225,9 +227,9 @@ def _add_put_and_patch_routes(
     ) -> Response:
         unknown = FieldValidation(resource, parse_field_validation(options.field_validation), patch)
         dry = writing.is_dry_run(options.dry_run)
-        place = _path_namespace(request)
+        place, turn = _path_namespace(request), body_turn_of(request)
         return await writing.replace(
-            served, unknown, place, name, change, is_small=is_small, status=status, dry_run=dry
+            served, unknown, place, name, change, turn, is_small=is_small, status=status, dry_run=dry
         )
 
     @router.put(

@@ -8,7 +8,7 @@ from pydantic import Field, ValidationError
 from starlette.concurrency import run_in_threadpool
 
 from ganger.api.access import PathRight, access_policy_of, user_access_of
-from ganger.api.bodies import MEDIA_TYPES, parse_body_object
+from ganger.api.bodies import MEDIA_TYPES, parse_object, read_body
 from ganger.api.concurrency_limits import concurrency_limits_of, has_disconnected
 from ganger.api.errors import bad_value_error, pydantic_error_to_bad_request
 from ganger.api.replies import json_reply
@@ -52,13 +52,15 @@ class WhatIfRequest(RequestBody, extra="forbid"):
     """The changes to try, in the order `configuration`, `delete`, `apply`, `addNodes`, `cordon`, `drain`."""
 
     at: str | None = Field(None, description=AT_HELP)
-    apply: list[dict[str, Any]] = Field([], description="manifests, also of jobs and quotas")
-    crds: list[dict[str, Any]] = Field([], description="CustomResourceDefinitions that come with the jobs")
-    delete: list[ObjectToDelete] = Field([])
+    apply: list[dict[str, Any]] = Field([], description="manifests, also of jobs and quotas", fail_fast=True)
+    crds: list[dict[str, Any]] = Field(
+        [], description="CustomResourceDefinitions that come with the jobs", fail_fast=True
+    )
+    delete: list[ObjectToDelete] = Field([], fail_fast=True)
     configuration: dict[str, Any] | None = Field(None, description="a KubeSchedulerConfiguration")
-    add_nodes: list[NodesToAdd] = Field([])
-    cordon: list[str] = Field([], description="names of nodes")
-    drain: list[str] = Field([], description="names of nodes")
+    add_nodes: list[NodesToAdd] = Field([], fail_fast=True)
+    cordon: list[str] = Field([], description="names of nodes", fail_fast=True)
+    drain: list[str] = Field([], description="names of nodes", fail_fast=True)
     all_waiting: bool = Field(False, description="look up the cause for all jobs that still wait")
     span: str | None = Field(
         None, alias="for", description="simulate this long (15m); default: until nothing more happens"
@@ -80,8 +82,10 @@ _BODY = {media_type: {"schema": request_body_schema(WhatIfRequest)} for media_ty
 )
 async def what_if(request: Request, served: ExistingCluster) -> Response:
     """The groups and single Pods that the change affects. The change is only simulated."""
-    question = _parse_request(await parse_body_object(request) or {})
+    body = await read_body(request)
+    # The slot is its turn: a simulation would keep the turn of a body from writes for too long.
     async with concurrency_limits_of(request).questions.acquire(request):
+        question = _parse_request(await parse_object(request, body) or {})
         return json_reply(await run_in_threadpool(_run_whatif, served.cluster, question, request))
 
 

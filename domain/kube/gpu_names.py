@@ -5,9 +5,9 @@ what share of a card each one is.
 """
 
 import re
-from functools import lru_cache
 from typing import Final
 
+from ganger.domain.caches import bounded_cache
 from ganger.domain.kube.resources import Amount
 
 HAMI_SCHEDULER: Final = "hami-scheduler"
@@ -26,7 +26,7 @@ _ACCELERATOR: Final = _whole_word_pattern(
 _PART: Final = _whole_word_pattern(f"(?:[a-z]?gpu|neuron)?(?:{_PARTS})")
 
 
-@lru_cache(maxsize=1024)
+@bounded_cache(1024, key_bytes=256)
 def is_accelerator(resource: str) -> bool:
     """Whether a resource's name denotes a GPU, TPU or similar device, or its memory or cores.
 
@@ -35,7 +35,7 @@ def is_accelerator(resource: str) -> bool:
     return _ACCELERATOR.search(resource.lower()) is not None
 
 
-@lru_cache(maxsize=1024)
+@bounded_cache(1024, key_bytes=256)
 def is_gpu(resource: str, named: tuple[str, ...] = ()) -> bool:
     """Whether a resource counts GPU devices, rather than their memory or cores (`nvidia.com/gpumem`).
 
@@ -49,7 +49,7 @@ def is_gpu_device_class_name(device_class: str) -> bool:
     return device_class.startswith("mig.") or is_gpu(device_class)
 
 
-@lru_cache(maxsize=1024)
+@bounded_cache(1024, key_bytes=512)
 def count_gpu_devices(requests: tuple[tuple[str, Amount], ...], named: tuple[str, ...] = ()) -> int:
     """Count the GPU devices in `requests`. A slice of a card counts as one."""
     return sum(int(amount) for name, amount in requests if is_gpu(name, named))

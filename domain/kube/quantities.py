@@ -9,10 +9,14 @@ import re
 from decimal import ROUND_UP, Context, Decimal
 from enum import Enum
 from fractions import Fraction
-from functools import lru_cache
+
+from ganger.domain.caches import cache_short_texts
 
 FORMAT_WRONG = "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'"
 SUFFIX_WRONG = "unable to parse quantity's suffix"
+
+MAX_QUANTITY_CHARS = 256
+"""The greatest length of a quantity in a manifest. Every canonical form is shorter."""
 
 _NANO = 9
 _LARGEST = Decimal("1e128")
@@ -20,8 +24,6 @@ _LARGEST = Decimal("1e128")
 
 _read_number = Context(prec=256, rounding=ROUND_UP, Emin=-256, Emax=256, traps=[]).create_decimal
 """Reads a number of any length. One which is too large becomes infinite; only zero becomes zero."""
-
-_CACHE_SIZE = 4096
 
 _QUANTITY_PATTERN = re.compile(r"([+-]?)([0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)", re.ASCII)
 _DECIMAL = {"n": -9, "u": -6, "m": -3, "": 0, "k": 3, "M": 6, "G": 9, "T": 12, "P": 15, "E": 18}
@@ -77,23 +79,23 @@ def canonical_milli_quantity(value: Number) -> str:
     return _cached_canonical_milli(str(value))
 
 
-@lru_cache(maxsize=_CACHE_SIZE)
+@cache_short_texts
 def _cached_milli(text: str) -> int:
     return _ceiling(_parse_with_notation(text)[0] * 1000)
 
 
-@lru_cache(maxsize=_CACHE_SIZE)
+@cache_short_texts
 def _cached_whole_units(text: str) -> int:
     return _ceiling(_parse_with_notation(text)[0])
 
 
-@lru_cache(maxsize=_CACHE_SIZE)
+@cache_short_texts
 def _cached_canonical_milli(text: str) -> str:
     amount, notation = _parse_with_notation(text)
     return _format_quantity(Fraction(_round_away_from_zero(amount * 1000), 1000), notation)
 
 
-@lru_cache(maxsize=_CACHE_SIZE)
+@cache_short_texts
 def _parse_with_notation(text: str) -> tuple[Fraction, _Notation]:
     match = _QUANTITY_PATTERN.fullmatch(text)
     if match is None:

@@ -64,13 +64,12 @@ def effective_requests(spec: Mapping[str, Any], *, unstated: Quantities | None =
     peak: dict[str, int] = {}
     for container in spec.get("initContainers") or ():
         requests = defaults | _milli_requests(container)
+        # For the resources that this container does not request, `peak` has the sidecars' sum already.
+        with_sidecars = {name: amount + sidecars.get(name, 0) for name, amount in requests.items()}
+        peak |= {name: max(amount, peak.get(name, 0)) for name, amount in with_sidecars.items()}
         if is_sidecar(container):
-            running = _sum_resources(running, [requests])
-            sidecars = _sum_resources(sidecars, [requests])
-            peak = _max_per_resource(peak, sidecars)
-        else:
-            peak = _max_per_resource(peak, _sum_resources(requests, [sidecars]))
-    total = _max_per_resource(running, peak)
+            sidecars |= with_sidecars
+    total = _max_per_resource(_sum_resources(running, [sidecars]), peak)
     total |= {name: asked for name, asked in _milli_requests(spec).items() if _is_pod_level_resource(name)}
     total = _sum_resources(total, [_to_milli_amounts(spec.get("overhead") or {})])
     return {name: amount for name, amount in _in_base_units(total).items() if amount}

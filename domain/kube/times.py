@@ -9,6 +9,11 @@ from datetime import UTC, datetime, timedelta
 from fractions import Fraction
 from functools import lru_cache
 
+from ganger.domain.caches import cache_short_texts
+
+MAX_TIME_CHARS = 256
+"""The greatest length of a time or a duration that a user writes."""
+
 SECOND = 1_000_000
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
@@ -30,7 +35,7 @@ UNITS_WITH_DAYS = {**_NANOS, "d": 86_400 * 10**9, "w": 7 * 86_400 * 10**9}
 """The units of a duration that a person gives to ganger."""
 
 
-@lru_cache(maxsize=4096)
+@cache_short_texts
 def parse_rfc3339(text: str) -> int:
     """Parse an RFC 3339 time to microseconds since 1970. Raises ValueError if invalid or without a zone."""
     moment = datetime.fromisoformat(text)
@@ -81,9 +86,9 @@ def duration_part_pattern(units: Mapping[str, int]) -> str:
 
 
 def parse_duration_nanos(text: str, units: Mapping[str, int] = _NANOS) -> int | None:
-    """Parse a Go duration into nanoseconds; None if it is invalid or overflows 64 bits."""
+    """Parse a Go duration into nanoseconds; None if it is invalid, too long, or overflows 64 bits."""
     part = duration_part_pattern(units)
-    if not re.fullmatch(f"[+-]?(?:0|(?:{part})+)", text):
+    if len(text) > MAX_TIME_CHARS or not re.fullmatch(f"[+-]?(?:0|(?:{part})+)", text):
         return None
     length = sum(int(Fraction(number) * units[unit]) for number, unit in re.findall(part, text))
     nanos = -length if text[0] == "-" else length

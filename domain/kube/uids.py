@@ -2,8 +2,9 @@
 
 import hashlib
 import re
-from functools import lru_cache
 from typing import TypeAlias
+
+from ganger.domain.caches import bounded_cache
 
 PackedUid: TypeAlias = bytes | str
 
@@ -16,7 +17,7 @@ def pack_uid(uid: str) -> PackedUid:
     return bytes.fromhex(uid.replace("-", "")) if _is_canonical(uid) else uid
 
 
-@lru_cache(maxsize=1024)
+@bounded_cache(1024, key_bytes=256)
 def unpack_uid(packed: PackedUid) -> str:
     if isinstance(packed, str):
         return packed

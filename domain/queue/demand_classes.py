@@ -13,12 +13,12 @@ without a look at the demands that come later.
 
 from bisect import bisect_left, insort
 from collections.abc import Callable, Iterator
-from functools import lru_cache
 from heapq import heappop, heappush
 from typing import Final, NamedTuple, TypeAlias
 
 from msgspec.structs import replace
 
+from ganger.domain.caches import bounded_cache
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import CPU, EPHEMERAL_STORAGE, MEMORY, to_int64_or_text
 from ganger.domain.queue.refused_entities import NAMESPACE, EntityQueue, MinimumDemand, SortKey
@@ -156,7 +156,7 @@ def _partition_of(order: SortKey) -> QueuePartition:
     return QueuePartition(order[NAMESPACE], order[1], order[2])
 
 
-@lru_cache(maxsize=1024)
+@bounded_cache(1024, key_bytes=2048)
 def _round_down_shape(shape: PodShape) -> PodShape:
     requests = tuple(
         (name, to_int64_or_text(1 << (int(amount).bit_length() - 1)) if name in _ROUNDED else amount)

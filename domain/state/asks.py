@@ -1,10 +1,10 @@
 """The requests of a waiting entity. The queue stores them after a refusal, to see which change may help."""
 
 from collections import Counter
-from functools import lru_cache
 
 import msgspec
 
+from ganger.domain.caches import bounded_cache
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.objects import POD_GROUP
 from ganger.domain.queue.queue import Entity, RefusedRequest
@@ -45,6 +45,6 @@ def _child_topology_keys(state: State, entity: Entity) -> tuple[str, ...]:
     return tuple(sorted({group.topology_key for group in below if group.topology_key is not None}))
 
 
-@lru_cache(maxsize=1024)
+@bounded_cache(1024, key_bytes=2048)
 def _without_score_fields(shape: PodShape) -> PodShape:
     return msgspec.structs.replace(shape, images=(), preferred=())

@@ -13,11 +13,11 @@ This depends on one node alone. So after each event only the changed nodes are l
 from collections import Counter
 from collections.abc import Iterable
 from copy import copy
-from functools import lru_cache
 from typing import Final
 
 from msgspec.structs import replace
 
+from ganger.domain.caches import bounded_cache
 from ganger.domain.kube.host_ports import ports_conflict
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_shape import PodShape
@@ -111,7 +111,7 @@ def _nominated_copy(pod: Pod, node: str) -> Pod:
     return nominated
 
 
-@lru_cache(maxsize=256)
+@bounded_cache(256, key_bytes=2048)
 def _shared_shape(shape: PodShape) -> PodShape:
     """Return one object for equal shapes, so that a cycle groups the Pods of a DaemonSet quickly."""
     return shape

@@ -6,13 +6,13 @@ equal bytes for their spec, which are parsed once.
 
 import re
 from collections.abc import Iterator, Mapping
-from functools import lru_cache
 from sys import intern
 from typing import Any, Final
 
 import msgspec
 from msgspec.structs import replace
 
+from ganger.domain.caches import bounded_cache
 from ganger.domain.devices.resource_claims import generated_claim_names, parse_claim_entries
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.alpha_groups import alpha_version_of
@@ -77,6 +77,7 @@ MIRROR = "kubernetes.io/config.mirror"
 _WHOLE_SECONDS = re.compile(r"[0-9]{1,10}")
 
 _MAX_DEVICES = 2**63 - 1
+_REMEMBERED_BYTES = 32 << 20
 _REMEMBERED_SPECS = 4096
 _NO_CLAIMS = GroupClaims()
 _NO_LABELS = msgspec.Raw(b"{}")
@@ -293,7 +294,7 @@ class _OwnerReference(msgspec.Struct, gc=False, rename="camel"):
 _decode_owners = msgspec.json.Decoder(tuple[_OwnerReference, ...]).decode
 
 
-@lru_cache(maxsize=1024)
+@bounded_cache(1024, key_bytes=1024)
 def _parse_owner_references(references: bytes, mark: bytes) -> tuple[_OwnerReference, ...]:
     """Parse ownerReferences JSON, cached; return () without parsing if it lacks the bytes `mark`."""
     try:
@@ -302,7 +303,7 @@ def _parse_owner_references(references: bytes, mark: bytes) -> tuple[_OwnerRefer
         return ()  # releases have stored these without reading them
 
 
-@lru_cache(maxsize=1024)
+@bounded_cache(1024, key_bytes=1024)
 def is_of_job_or_daemon_set_alone(references: bytes) -> bool:
     """Return whether these are the owners of most Pods, which name no service, Pod or custom resource."""
     kinds = [(each.api_version, each.kind) for each in _parse_owner_references(references, b'/v1"')]
@@ -369,6 +370,7 @@ class SpecCache:
         self._by_bytes: dict[tuple[bytes, str, bytes], SchedulingSpec] = {}
         self._by_template: dict[bytes, SchedulingSpec] = {}
         self._labels: dict[tuple[str, str], tuple[str, str]] = {}
+        self._key_bytes = 0
 
     def read(self, manifest: PodManifest) -> SchedulingSpec:
         """Return a Pod's parsed spec, cached regardless of its `nodeName` and `schedulingGroup`."""
@@ -381,8 +383,9 @@ class SpecCache:
         key = template, metadata.namespace, bytes(metadata.labels)
         spec = self._by_bytes.get(key)
         if spec is None:
-            if len(self._by_bytes) >= _REMEMBERED_SPECS:
+            if len(self._by_bytes) >= _REMEMBERED_SPECS or self._key_bytes >= _REMEMBERED_BYTES:
                 self._clear_caches()
+            self._key_bytes += sum(map(len, key))
             spec = self._by_bytes[key] = self._spec_of_sibling(
                 template, node, metadata
             ) or self._spec_with_labels(template, metadata.namespace, read_labels(metadata))
@@ -440,6 +443,7 @@ class SpecCache:
             self._labels,
         ):
             known.clear()
+        self._key_bytes = 0
 
 
 _NODE_BY_NAME: Final = (

@@ -3,11 +3,11 @@
 `deadlines` has the rules by which their owners count them.
 """
 
-from functools import lru_cache
 from typing import Annotated, Final, NamedTuple
 
 import msgspec
 
+from ganger.domain.caches import bounded_cache
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.state.read_objects import ReadObject, ReadObjects
 from ganger.domain.state.wanted_pods import end_and_operator_of
@@ -115,7 +115,7 @@ class _Object(_CamelStruct, frozen=True):
 _decode: Final = msgspec.json.Decoder(_Object).decode
 
 
-@lru_cache(maxsize=4096)
+@bounded_cache(4096, key_bytes=4096)
 def _parse_job_limit(body: bytes) -> tuple[int | None, int] | None:
     """The start time of a Job and its deadline in seconds; None if it has no deadline or is suspended."""
     if b"activeDeadlineSeconds" not in body:
@@ -129,7 +129,7 @@ def _parse_job_limit(body: bytes) -> tuple[int | None, int] | None:
     return None if seconds is None or job.spec.suspend else (start, seconds)
 
 
-@lru_cache(maxsize=4096)
+@bounded_cache(4096, key_bytes=4096)
 def _parse_workload_limit(body: bytes) -> tuple[TimeLimit, tuple[_Owner, ...]] | None:
     """The limit and the owners of a Workload; None unless it has a limit, is admitted and is unfinished."""
     if b"maximumExecutionTimeSeconds" not in body:

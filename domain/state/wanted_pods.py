@@ -2,11 +2,11 @@
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from functools import lru_cache
 from typing import Final
 
 import msgspec
 
+from ganger.domain.caches import bounded_cache
 from ganger.domain.kube.job_indexes import JOB_NAME
 from ganger.domain.objects import Pod, Vacancy
 from ganger.domain.state.read_objects import ReadObject, ReadObjects
@@ -36,7 +36,7 @@ class _Job(msgspec.Struct, frozen=True):
     summary: _Summary = msgspec.field(default=_Summary(), name=SUMMARY)
 
 
-@lru_cache(maxsize=1024)
+@bounded_cache(1024, key_bytes=4096)
 def _parse_job(body: bytes) -> _Job:
     try:
         return msgspec.json.decode(body, type=_Job)

@@ -11,13 +11,13 @@ rejection is the same in each page and each period that has its position.
 from bisect import bisect
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from functools import lru_cache
 from itertools import chain
 from operator import attrgetter, itemgetter
 from typing import Final, NamedTuple
 
 import msgspec
 
+from ganger.domain.caches import bounded_cache
 from ganger.domain.events import GroupAttempted, VerdictObserved
 from ganger.domain.events.upcasters import EVENT_READER
 from ganger.history.history import MAX_PAUSE_US, decode_attempt, require_attempt_payload
@@ -39,7 +39,7 @@ from ganger.worker.cluster import Cluster
 
 _VERDICT: Final = VerdictObserved.__name__
 
-_cached_message_reasons = lru_cache(maxsize=4096)(message_reasons)
+_cached_message_reasons = bounded_cache(4096, key_bytes=1024)(message_reasons)
 
 _ERROR_REASONS: Final = ("SchedulerError", "PodGroupError", "CompositePodGroupError")
 

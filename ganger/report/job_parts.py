@@ -2,11 +2,11 @@
 
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
-from functools import lru_cache
 from typing import Any, NamedTuple
 
 import msgspec
 
+from ganger.domain.caches import bounded_cache
 from ganger.domain.kube.resources import parse_amounts
 from ganger.domain.objects import SchedulingSpec
 from ganger.domain.state.state import State
@@ -95,7 +95,7 @@ def _template_labels(template: Mapping[str, Any] | None) -> dict[str, str]:
     return msgspec.convert(((template or {}).get("metadata") or {}).get("labels") or {}, dict[str, str])
 
 
-@lru_cache(maxsize=1024)
+@bounded_cache(1024, key_bytes=4096)
 def _parse_template_spec(text: bytes) -> SchedulingSpec:
     """Parse a Pod spec with defaults: a template often has only limits, which become the requests."""
     spec = msgspec.json.decode(msgspec.json.encode(msgspec.json.decode(text, type=TrimmedPodSpec)))

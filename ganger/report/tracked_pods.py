@@ -1,13 +1,13 @@
 """Keeps the tracked jobs up to date with the lives of their Pods."""
 
 from collections.abc import Collection
-from functools import lru_cache
 from typing import Final
 
 import msgspec
 from msgspec import UNSET
 
 from ganger.domain import events as ev
+from ganger.domain.caches import bounded_cache
 from ganger.domain.kube.times import SECOND
 from ganger.domain.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
@@ -168,7 +168,7 @@ def _is_service_older_than_log(subject: str, created: int, seen: SeenTime) -> bo
     return created < seen.at - _OLD_SERVICE_AGE_US and is_service(subject)
 
 
-@lru_cache(maxsize=1024)
+@bounded_cache(1024, key_bytes=2048)
 def _parse_owners_and_labels(owners: bytes, labels: tuple[tuple[str, str], ...]) -> OwnerMetadata:
     """Parse a Pod's owners and labels. Cached, since the Pods of one template share them."""
     return OwnerMetadata.from_metadata(
@@ -176,6 +176,6 @@ def _parse_owners_and_labels(owners: bytes, labels: tuple[tuple[str, str], ...])
     )
 
 
-@lru_cache(maxsize=1024)
+@bounded_cache(1024, key_bytes=2048)
 def _parse_gpu_fraction(annotations: bytes) -> GpuFraction | None:
     return parse_gpu_fraction(msgspec.json.decode(annotations))

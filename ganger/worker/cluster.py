@@ -9,7 +9,7 @@ import uuid
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Self, TypeVar
 
-from ganger.domain.errors import Forbidden, PositionConflict
+from ganger.domain.errors import Forbidden, PositionConflict, Refused, drop_tracebacks
 from ganger.domain.events.envelope import USER
 from ganger.domain.events.upcasters import encode_event_for_append
 from ganger.domain.kube.kinds import Kind
@@ -198,6 +198,8 @@ class Cluster(CommittingLog, ObjectViews):
             except StoreError:  # no fault of this request, and the transaction may have ended
                 raise
             except Exception as error:  # noqa: BLE001 — raised in the caller's thread
+                if isinstance(error, Refused):  # its frames hold the decoded object
+                    drop_tracebacks(error)
                 results.append(error)
                 batch.roll_back_to(mark)
                 continue

@@ -3,9 +3,13 @@
 Source: metav1.Status; k8s.io/apimachinery, api/errors.
 """
 
+from collections.abc import Iterable
 from typing import Any
 
-from ganger.domain.errors import CorruptLog, GangerError, PositionConflict, Refused
+import msgspec
+
+from ganger.domain.errors import CorruptLog, FieldError, GangerError, PositionConflict, Refused
+from ganger.interpreting.admission.faults import MAX_REFUSAL_BYTES, faults_to_report, shorten
 from ganger.store.errors import StoreError, StreamNotEmpty
 
 _HTTP_CODES = {
@@ -50,6 +54,20 @@ def http_status_code(error: GangerError) -> int:
 
 
 def status_body(error: GangerError) -> dict[str, Any]:
+    """Return the `Status` for an error. Its texts are shortened if it would exceed `MAX_REFUSAL_BYTES`."""
+    body = _whole_status_body(error)
+    if len(msgspec.json.encode(body)) <= MAX_REFUSAL_BYTES:
+        return body
+    body["message"] = shorten(body["message"])
+    details = body.get("details", {})
+    if "name" in details:
+        details["name"] = shorten(details["name"])
+    if isinstance(error, Refused) and error.causes:
+        details["causes"] = _causes_field(faults_to_report(error.causes))
+    return body
+
+
+def _whole_status_body(error: GangerError) -> dict[str, Any]:
     body: dict[str, Any] = {
         "kind": "Status",
         "apiVersion": "v1",
@@ -65,8 +83,10 @@ def status_body(error: GangerError) -> dict[str, Any]:
 
 
 def _status_details_field(error: Refused) -> dict[str, Any]:
-    causes = [
-        {"reason": cause.reason, "message": cause.message, "field": cause.field} for cause in error.causes
-    ]
+    causes = _causes_field(error.causes)
     details = {"name": error.name, "group": error.group, "kind": error.kind, "causes": causes}
     return {key: value for key, value in details.items() if value}
+
+
+def _causes_field(causes: Iterable[FieldError]) -> list[dict[str, str]]:
+    return [{"reason": cause.reason, "message": cause.message, "field": cause.field} for cause in causes]

@@ -9,7 +9,7 @@ Otherwise it runs again, unless the request was invalid: that was true while the
 from collections.abc import Callable, Mapping
 from typing import Any, Generic, TypeVar
 
-from ganger.domain.errors import BadRequest, Invalid, Refused
+from ganger.domain.errors import BadRequest, Invalid, Refused, drop_tracebacks
 from ganger.domain.kube.version_rules import ClusterVersion
 from ganger.domain.objects import PriorityClassFacts
 from ganger.store.fair_lock import FairLock
@@ -29,7 +29,8 @@ class PreparedAdmission(Generic[Result]):
         try:
             self._result = admit(self._reads)
         except Refused as refusal:
-            self._result = refusal.with_traceback(None)  # its frames hold the decoded object
+            drop_tracebacks(refusal)  # its frames hold the decoded object
+            self._result = refusal
 
     def __call__(self, view: RequestView) -> Result:
         is_invalid = isinstance(self._result, BadRequest | Invalid)

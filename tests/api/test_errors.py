@@ -2,7 +2,8 @@ import logging
 
 import pytest
 
-from ganger.api.bodies import MAX_BODY_BYTES, MAX_YAML_VALUES
+from ganger.api.bodies import MAX_YAML_VALUES
+from ganger.api.body_turns import MAX_BODY_BYTES
 from ganger.store.errors import StoreLocked
 from support.objects.build import node, pod
 from support.running.api_world import CORE, GANGER_V1, NODES, PODS, Api

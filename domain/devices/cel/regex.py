@@ -9,11 +9,12 @@ import re
 import sys
 import unicodedata
 from collections.abc import Callable, Iterator
-from functools import cache, lru_cache
+from functools import cache
 from itertools import accumulate
 from string import ascii_letters, digits
 from typing import TypeAlias
 
+from ganger.domain.caches import bounded_cache
 from ganger.domain.devices.cel.errors import SelectorRuntimeError
 from ganger.domain.devices.cel.lexer import CONTROL_ESCAPES
 from ganger.domain.devices.cel.values import CelRun
@@ -122,7 +123,7 @@ class _Automaton:
         return tuple(advanced), bool(pending), 1 + (len(seen) + len(pending)) // 2
 
 
-_cached_automaton = lru_cache(maxsize=64)(_Automaton)
+_cached_automaton = bounded_cache(64, key_bytes=1024)(_Automaton)
 
 
 def _automaton_for(run: CelRun, pattern: str) -> _Automaton:

@@ -11,6 +11,7 @@ from typing import NamedTuple, TypeAlias
 from msgspec import Struct
 from msgspec.structs import replace
 
+from ganger.domain.caches import bounded_cache
 from ganger.domain.devices.cel.cost import MAX_COST, estimated_cost
 from ganger.domain.devices.cel.errors import SelectorCompileError, SelectorRuntimeError
 from ganger.domain.devices.cel.semver import Semver
@@ -202,7 +203,7 @@ class CompiledSelector:
         return [CompiledSelector(self._text, part) for part in _split_at_and_operators(self._tree)]
 
 
-@lru_cache(maxsize=1024)
+@bounded_cache(1024, key_bytes=512)
 def compile_selector(text: str) -> CompiledSelector:
     """Parse, check and compile `text`. Raises SelectorCompileError, with the API server's text."""
     from ganger.domain.devices.cel.checker import check_types

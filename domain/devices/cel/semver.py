@@ -2,8 +2,8 @@
 
 import re
 from dataclasses import dataclass, field
-from functools import lru_cache
 
+from ganger.domain.caches import bounded_cache
 from ganger.domain.devices.cel.errors import SelectorRuntimeError
 
 
@@ -22,7 +22,7 @@ class Semver:
     text: str = field(compare=False)
 
 
-@lru_cache(maxsize=1024)
+@bounded_cache(1024, key_bytes=256)
 def parse_semver(text: str, normalize: bool = False) -> Semver:
     """Parse a version, or raise SelectorRuntimeError. `normalize` also accepts `v1.2.3`, `01.2.3`, `1.2`."""
     if normalize:

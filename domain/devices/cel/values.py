@@ -6,12 +6,12 @@ CEL, so this package compares classes exactly. No value is changed after it is m
 
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass, field
-from functools import lru_cache
 from ipaddress import IPv4Address, IPv4Interface, IPv6Address, IPv6Interface
 from typing import Any, TypeAlias
 
 from msgspec import Struct
 
+from ganger.domain.caches import cache_short_texts
 from ganger.domain.devices.cel.errors import SelectorRuntimeError
 from ganger.domain.devices.cel.semver import Semver
 from ganger.domain.errors import GangerError
@@ -123,7 +123,7 @@ def checked_uint64(number: float) -> UInt:
     return UInt(number)
 
 
-@lru_cache(maxsize=1024)
+@cache_short_texts
 def parse_cel_quantity(text: str) -> CelQuantity:
     try:
         return CelQuantity(int(parse_quantity(text) * NANO), _is_int64_notation(text), text)

@@ -1,11 +1,11 @@
 """A device as selectors see it. Source: k8s.io/dynamic-resource-allocation, cel."""
 
 from collections.abc import Callable, Iterable, Mapping
-from functools import lru_cache
 from typing import Any
 
 from msgspec import Struct
 
+from ganger.domain.caches import cache_short_texts
 from ganger.domain.devices.cel.errors import SelectorRuntimeError
 from ganger.domain.devices.cel.semver import parse_semver
 from ganger.domain.devices.cel.values import INT_RANGE, Value, ValuesByDomain, parse_cel_quantity
@@ -86,7 +86,7 @@ def _parse_capacity(entry: Mapping[str, Any]) -> Value:
     return _parse_canonical_quantity(str(entry.get("value", 0)))
 
 
-@lru_cache(maxsize=1024)
+@cache_short_texts
 def _parse_canonical_quantity(text: str) -> Value:
     """Parse a quantity in the canonical form that the API server stores, since `isInteger` depends on it."""
     try:

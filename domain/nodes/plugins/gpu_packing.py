@@ -8,12 +8,12 @@ that have none. Scores count in three ranks, each of which only breaks the ties 
 3. what kube-scheduler scores by default: cpu, memory and images
 """
 
-from functools import lru_cache
 from typing import Final
 
 import numpy as np
 from msgspec.structs import asdict, replace
 
+from ganger.domain.caches import bounded_cache
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.profile import DEFAULT_PROFILE, Profile, Weights
 from ganger.domain.nodes.node_columns import Points, Rows
@@ -29,7 +29,7 @@ _FIRST_RANK: Final = WEIGHT * (_MAX_POINTS + 1)
 _DEFAULT_SCORES: Final = ("balanced_allocation", "image_locality", "node_resources_fit")
 
 
-@lru_cache(maxsize=64)
+@bounded_cache(64, key_bytes=8192)
 def with_gpu_packing(profile: Profile) -> Profile:
     """Return the profile with the GPU packing score added.
 

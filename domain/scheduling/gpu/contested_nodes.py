@@ -5,10 +5,10 @@ So the use of one pool does not count against a team in another pool.
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
-from functools import lru_cache
 
 import numpy as np
 
+from ganger.domain.caches import bounded_cache
 from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.eligibility import node_eligibility
@@ -58,7 +58,7 @@ def _pools_awaited_by_namespaces(state: State) -> Iterator[tuple[str, PodShape]]
             yield namespace, pool
 
 
-@lru_cache(maxsize=4096)
+@bounded_cache(4096, key_bytes=2048)
 def _node_pool_selecting_shape(shape: PodShape, named: tuple[str, ...]) -> PodShape:
     """Reduce a Pod shape to what selects its node pool: GPU types, tolerations, node selector, affinity."""
     return PodShape(

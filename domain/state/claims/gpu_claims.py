@@ -12,11 +12,11 @@ A claim that several Pods name counts for each of them.
 
 from collections.abc import Iterable
 from copy import copy
-from functools import lru_cache
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from ganger.domain.caches import bounded_cache
 from ganger.domain.devices.device_objects import DeviceObjects
 from ganger.domain.devices.resource_claims import DeviceClassFacts
 from ganger.domain.kube.gpu_names import is_gpu, is_gpu_device_class_name
@@ -123,7 +123,7 @@ def gpu_device_classes(
     }
 
 
-@lru_cache(maxsize=1024)
+@bounded_cache(1024, key_bytes=2048)
 def _shape_with_gpu_devices(shape: PodShape, count: int) -> PodShape:
     if not count:
         return shape

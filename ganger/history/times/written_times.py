@@ -7,7 +7,7 @@ import re
 from datetime import MAXYEAR, MINYEAR, UTC, date, datetime, time, timedelta, tzinfo
 from typing import Final
 
-from ganger.domain.kube.times import UNITS_WITH_DAYS, duration_part_pattern
+from ganger.domain.kube.times import MAX_TIME_CHARS, UNITS_WITH_DAYS, duration_part_pattern
 
 _MONTHS: Final = (
     "january february march april may june july august september october november december".split()
@@ -21,7 +21,7 @@ _AGO = re.compile(
 )
 
 SECONDS_BY_UNIT: Final = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 7 * 86_400}
-AGE: Final = re.compile(f"-?(?:{duration_part_pattern(UNITS_WITH_DAYS)})+")
+AGE: Final = re.compile(f"-?(?!.{{{MAX_TIME_CHARS + 1}}})(?:{duration_part_pattern(UNITS_WITH_DAYS)})+")
 """An age: `2h`, or `-2h`."""
 
 

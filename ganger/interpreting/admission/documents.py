@@ -102,6 +102,11 @@ def _check_json_limits(content: bytes, source: str) -> None:
             return  # malformed, which the parser reports
 
 
+def count_json_collections(content: bytes) -> int:
+    """Count the objects and lists of a JSON text without parsing it."""
+    return sum(marks.count(b"{") + marks.count(b"[") for marks in _json_brackets_and_commas(content))
+
+
 def _json_brackets_and_commas(content: bytes) -> Iterator[bytes]:
     """The brackets and commas of a JSON text that stand outside of its strings, in pieces."""
     in_string, backslash = 0, b""

@@ -5,6 +5,7 @@ Source: k8s.io/apimachinery, util/validation/field.
 
 import json
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from typing import Any, Final
 
 from ganger.domain.errors import FieldError, Forbidden, Invalid
@@ -13,8 +14,16 @@ from ganger.domain.kube.kinds import Kind
 MAX_ERRORS: Final = 1000
 """The most field errors that one Invalid error lists."""
 
-MAX_ERROR_CHARS: Final = 1 << 20
-"""The length of text after which no further error is listed. Many errors can repeat one long value."""
+MAX_REFUSAL_BYTES: Final = 1 << 20
+"""The greatest size of a refusal as JSON. Many errors can repeat one long value."""
+
+MAX_TEXT_CHARS: Final = 4096
+"""The greatest length of a name, path or message in a list of errors."""
+
+_MAX_LIST_BYTES: Final = MAX_REFUSAL_BYTES - 32 * MAX_TEXT_CHARS
+"""Leaves room for the object's name and the last note, each twice, with six bytes for a character."""
+
+_BYTES_AROUND_ERROR: Final = 80
 
 MUST_BE_IMMUTABLE = "field is immutable"
 CANNOT_BE_SET = "field cannot be set once created"
@@ -86,25 +95,39 @@ def exactly_one_faults(path: str, set_members: Sequence[str], members: Sequence[
 
 
 def faults_to_report(faults: Iterable[FieldError]) -> list[FieldError]:
-    """Return the first errors, within `MAX_ERRORS` and `MAX_ERROR_CHARS`, and a note if there are more.
+    """Return the first errors, within `MAX_ERRORS` and `MAX_REFUSAL_BYTES`, and a note if there are more.
 
     The others are not taken from `faults`. So a validator that walks a list of the manifest is a generator.
     """
     reported: list[FieldError] = []
-    chars = 0
-    for fault in faults:
-        if len(reported) == MAX_ERRORS or chars > MAX_ERROR_CHARS:
+    size = 0
+    for fault in map(_shorten_fault, faults):
+        # A Status has each error in its message, and again as a cause.
+        size += 2 * len(_escape_json(str(fault)).encode(errors="replace")) + _BYTES_AROUND_ERROR
+        if len(reported) == MAX_ERRORS or size > _MAX_LIST_BYTES:
             reported.append(
                 FieldError(fault.reason, "this and any further errors are not listed", fault.field)
             )
             break
         reported.append(fault)
-        chars += len(fault.field) + len(fault.message)
     return reported
+
+
+def _shorten_fault(fault: FieldError) -> FieldError:
+    return replace(fault, message=shorten(fault.message), field=shorten(fault.field))
+
+
+def shorten(text: str, most: int = MAX_TEXT_CHARS) -> str:
+    """Leave out the middle of a text that is longer than `most`. The end of an error often has the rule."""
+    if len(text) <= most:
+        return text
+    kept = most // 2 - 32
+    return f"{text[:kept]}...({len(text) - 2 * kept:,} more characters)...{text[-kept:]}"
 
 
 def invalid_object_error(kind: Kind, name: str, faults: Sequence[FieldError]) -> Invalid:
     """Return the Invalid error that lists `faults`, which has at least one."""
+    name = shorten(name)
     text = f'{kind.qualified_name} "{name}" is invalid: {format_error_list(faults)}'
     return Invalid(text, name=name, group=kind.group, kind=kind.name, causes=faults)
 

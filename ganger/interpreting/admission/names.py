@@ -5,9 +5,9 @@ util/validation.
 """
 
 import re
-from collections.abc import Callable, Iterator, Mapping
-from functools import lru_cache, wraps
+from collections.abc import Iterator, Mapping
 
+from ganger.domain.caches import cache_short_texts
 from ganger.domain.errors import FieldError
 from ganger.interpreting.admission import faults
 
@@ -45,40 +45,28 @@ _MAX_LABEL = 63
 _MAX_SUBDOMAIN = 253
 _MAX_ANNOTATIONS = 256 * 1024
 
-_CACHE_SIZE = 4096
-
-_NameCheck = Callable[[str], tuple[str, ...]]
-
-
-def cache_for_short_names(check: _NameCheck) -> _NameCheck:
-    """Cache the results of `check`, except for long texts, which would keep refused requests in memory."""
-    cached = lru_cache(maxsize=_CACHE_SIZE)(check)
-
-    @wraps(check)
-    def check_name(value: str) -> tuple[str, ...]:
-        return cached(value) if len(value) <= _MAX_SUBDOMAIN else check(value)
-
-    return check_name
+_MAX_MATCHED = 4096
+"""A longer text is only reported as too long. Matching needs a hundred times its memory."""
 
 
-@cache_for_short_names
+@cache_short_texts
 def subdomain_errors(value: str) -> tuple[str, ...]:
     """Return the errors if `value` is not a DNS subdomain, the format of most object names."""
     return _length_and_regex_errors(value, _SUBDOMAIN, NOT_A_SUBDOMAIN, _MAX_SUBDOMAIN)
 
 
-@cache_for_short_names
+@cache_short_texts
 def dns_label_errors(value: str) -> tuple[str, ...]:
     """Return the errors if `value` is not a DNS label, the format of container and namespace names."""
     return _length_and_regex_errors(value, _LABEL, NOT_A_LABEL, _MAX_LABEL)
 
 
-@cache_for_short_names
+@cache_short_texts
 def label_value_errors(value: str) -> tuple[str, ...]:
     return _length_and_regex_errors(value, _VALUE, NOT_A_VALUE, _MAX_LABEL)
 
 
-@cache_for_short_names
+@cache_short_texts
 def qualified_name_errors(value: str) -> tuple[str, ...]:
     """Validate a qualified name, such as a label key: a name, optionally after a domain and a slash."""
     prefix, slash, name = value.rpartition("/")
@@ -97,7 +85,7 @@ def qualified_name_errors(value: str) -> tuple[str, ...]:
     return tuple(texts)
 
 
-@cache_for_short_names
+@cache_short_texts
 def path_segment_errors(value: str) -> tuple[str, ...]:
     """Validate a name that must be usable as part of a URL path."""
     if value in (".", ".."):
@@ -126,7 +114,7 @@ def _length_and_regex_errors(value: str, pattern: str, text: str, longest: int) 
     wrong = []
     if len(value.encode()) > longest:
         wrong.append(f"must be no more than {longest} characters")
-    if not _matches_pattern(pattern, value):
+    if len(value) <= _MAX_MATCHED and not _matches_pattern(pattern, value):
         wrong.append(text)
     return tuple(wrong)
 

@@ -6,6 +6,7 @@ Source: Kubernetes 1.37, pkg/apis/core/validation and pkg/apis/core/helper.
 from collections.abc import Collection, Iterator, Mapping
 from functools import lru_cache
 
+from ganger.domain.caches import cache_short_texts
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.interpreting.admission import faults, names
@@ -83,7 +84,7 @@ def _resource_name_faults(path: str, name: str) -> list[FieldError]:
     return [faults.invalid(path, name, text) for text in _resource_name_errors(name)]
 
 
-@names.cache_for_short_names
+@cache_short_texts
 def _resource_name_errors(name: str) -> tuple[str, ...]:
     wrong = list(names.qualified_name_errors(name))
     if "/" not in name:

@@ -10,9 +10,9 @@ import enum
 import re
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
-from functools import lru_cache
 from typing import Final, TypeVar
 
+from ganger.domain.caches import cache_short_texts
 from ganger.domain.kube.taints import AUTOSCALER_TAINTS, NOT_READY_TAINTS
 from ganger.domain.kube.times import SECOND
 from ganger.interpreting.describing.recoveries import PAUSE_US, READY, is_worsening
@@ -287,6 +287,6 @@ def pool_of(labels: Mapping[str, str]) -> str:
     return f"{key}={labels[key]}"
 
 
-@lru_cache(maxsize=4096)
+@cache_short_texts
 def _rank_as_pool(key: str) -> int | None:
     return next((rank for rank, pattern in enumerate(_POOL_KEYS) if pattern.search(key)), None)

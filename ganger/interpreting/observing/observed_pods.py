@@ -5,11 +5,11 @@ is made and checked only if the log needs it. The spec is checked once for all P
 """
 
 from collections.abc import Iterable
-from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from ganger.domain.caches import bounded_cache
 from ganger.domain.events import PodTimes
 from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.kinds import POD
@@ -112,7 +112,7 @@ def _late_readiness(status: TrimmedPodStatus) -> list[TrimmedCondition] | None:
     return None
 
 
-@lru_cache(maxsize=1024)
+@bounded_cache(1024, key_bytes=4096)
 def _parse_template(sent: bytes) -> _Template:
     """Parse a Pod spec from JSON, and trim it to the fields that ganger reads."""
     spec = _decode_spec(b'{"spec":%b}' % sent).spec  # so that an error has the whole path
@@ -130,13 +130,13 @@ def _parse_template(sent: bytes) -> _Template:
     return _Template(body, (parts[0], parts[1], parts[2]), canonical_json(spec))
 
 
-@lru_cache(maxsize=4096)
+@bounded_cache(4096, key_bytes=4096)
 def _validate_template_once(template: bytes) -> None:
     StoredManifestChecker().check(POD.name, "a/a", msgspec.Raw(_DUMMY_POD_JSON % template))
     parse_pod_template_spec(template)
 
 
-@lru_cache(maxsize=256)
+@bounded_cache(256, key_bytes=256)
 def encode_status(phase: str, start_time: str | None) -> msgspec.Raw:
     """Encode a Pod's phase and start time as JSON. Raises ValueError if the time is invalid."""
     if start_time is None:
@@ -161,7 +161,7 @@ def _has_well_formed_metadata(pod: TrimmedPod) -> bool:
     )
 
 
-@lru_cache(maxsize=4096)
+@bounded_cache(4096, key_bytes=256)
 def _is_canonical_time(text: str | None) -> bool:
     try:
         return text is None or rfc3339(parse_rfc3339(text)) == text

@@ -11,9 +11,9 @@ Kubernetes' API conventions leave the polarity of a condition to its author, so 
 import re
 from collections.abc import Mapping
 from contextlib import suppress
-from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
+from ganger.domain.caches import bounded_cache
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.interpreting.findings.finding import Quoted
 
@@ -71,7 +71,7 @@ def _names_fault(word: str) -> bool:
     return _FAULT.search(word) is not None and _GOOD_ENDING.search(word) is None
 
 
-@lru_cache(maxsize=1024)
+@bounded_cache(1024, key_bytes=256)
 def is_failed_condition(type_: str, status: str, reason: str, *, has_message: bool = False) -> bool:
     if _names_fault(type_):
         return status == "True"

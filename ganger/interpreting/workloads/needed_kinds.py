@@ -1,11 +1,11 @@
 """The kinds that an answer needs: ganger's own, the gangs of other systems, and those only read."""
 
 from collections.abc import Iterable, Sequence
-from functools import lru_cache
 from typing import Final
 
 from msgspec.structs import replace
 
+from ganger.domain.caches import bounded_cache
 from ganger.domain.kube.kinds import (
     CLAIM_KINDS,
     EVENT,
@@ -103,7 +103,7 @@ def listed_kind_name(api_group: str, kind: str) -> str | None:
     return f"{kind}.{api_group}".removesuffix(".") if own is None else None
 
 
-@lru_cache(maxsize=256)
+@bounded_cache(256, key_bytes=256)
 def kind_read_order(api_group: str, kind: str) -> int:
     """Return a kind's sort key for objects read at the same time: groups before Pods, Events last."""
     if (api_group, kind) in EVENTS:

@@ -6,11 +6,11 @@ The name of its API group shows nothing: many operators have a group that ends i
 
 import re
 from collections.abc import Container, Iterable, Mapping
-from functools import lru_cache
 from typing import Final, NamedTuple
 
 import msgspec
 
+from ganger.domain.caches import bounded_cache
 from ganger.domain.state.state import State
 from ganger.interpreting.workloads.jobs.job_kind import JOB_KIND
 from ganger.interpreting.workloads.jobs.manifests import ManifestSection
@@ -54,7 +54,7 @@ class _Owned(msgspec.Struct):
 _decode: Final = msgspec.json.Decoder(_Owned).decode
 
 
-@lru_cache(maxsize=1024)
+@bounded_cache(1024, key_bytes=256)
 def undeclared_job_kind(group: str, kind: str) -> ReadKind | None:
     """Return a generic declaration for an unknown custom kind that may be a job; None for other kinds."""
     if (
@@ -81,7 +81,7 @@ def undeclared_job_kind_named(qualified: str) -> ReadKind | None:
     return undeclared_job_kind(group, kind)
 
 
-@lru_cache(maxsize=1024)
+@bounded_cache(1024, key_bytes=256)
 def is_job_kind(qualified: str) -> bool:
     """Whether ganger treats a kind as a job or a part of one: it has a reader, or is an unknown CRD."""
     return qualified in READER_OF or undeclared_job_kind_named(qualified) is not None

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from ganger.api.bodies import MAX_BODY_BYTES, SMALL_BODY_BYTES
+from ganger.api.body_turns import MAX_BODY_BYTES, SMALL_BODY_BYTES
 from ganger.api.kubernetes.patches import JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH, _parse_patch
 from ganger.api.kubernetes.strategic_merge import MAX_SAME_KEY
 from ganger.domain.errors import AlreadyExists, FieldError, Invalid
@@ -74,7 +74,8 @@ def test_errors_that_repeat_a_long_text_stop_early(api: Api) -> None:
     claims = [{"name": f"claim-{number}", "resourceClaimName": "c"} for number in range(MANY)]
     container = {"name": "a", "image": "a", "resources": {"claims": [{"name": "other"}] * 900}}
     reply = api.client.post(PODS, json=pod_with(resourceClaims=claims, containers=[container]))
-    assert len(reply.json()["message"]) < 2 * faults.MAX_ERROR_CHARS
+    assert len(reply.content) <= faults.MAX_REFUSAL_BYTES
+    assert reply.json()["message"].endswith("this and any further errors are not listed]")
 
 
 def test_decoding_stops_at_the_errors_that_it_reports() -> None:

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from ganger.api.bodies import MAX_BODY_BYTES
+from ganger.api.body_turns import MAX_BODY_BYTES
 from ganger.api.kubernetes.patches import (
     JSON_PATCH,
     MAX_OPERATIONS,

@@ -9,6 +9,7 @@ from fastapi.testclient import TestClient
 
 from ganger.api.access import AccessPolicy
 from ganger.api.app import create_app
+from ganger.api.body_turns import BodyLimits
 from ganger.api.clusters import Clusters
 from ganger.api.concurrency_limits import ServerConcurrencyLimits
 from ganger.api.served_cluster import ServedCluster
@@ -69,6 +70,7 @@ def application(clusters: Clusters, name: str = "") -> FastAPI:
     app.state.clusters = clusters
     app.state.policy = AccessPolicy()
     app.state.slots = ServerConcurrencyLimits()
+    app.state.body_limits = BodyLimits()
     return app
 
 

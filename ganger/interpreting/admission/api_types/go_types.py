@@ -11,8 +11,8 @@ from typing import Annotated, Any
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.kube.quantities import canonical_milli_quantity
-from ganger.domain.kube.times import truncate_to_seconds
+from ganger.domain.kube.quantities import MAX_QUANTITY_CHARS, canonical_milli_quantity
+from ganger.domain.kube.times import MAX_TIME_CHARS, truncate_to_seconds
 from ganger.interpreting.admission.faults import MAX_ERRORS
 
 VERSION_PLACEHOLDER = "{version}"
@@ -157,6 +157,7 @@ def _read_quantity(value: object) -> str:
         return "0"
     if isinstance(value, bool) or not isinstance(value, str | int | float | Decimal):
         value = "not a quantity"
+    _check_length("a quantity", str(value), MAX_QUANTITY_CHARS)
     try:
         return canonical_milli_quantity(value.strip() if isinstance(value, str) else Decimal(str(value)))
     except ValueError as error:
@@ -168,6 +169,7 @@ def _read_time(value: object) -> str:
         raise _wrong_types_error(
             f"json: cannot unmarshal {_json_type_name(value)} into Go value of type string"
         )
+    _check_length("a time", value, MAX_TIME_CHARS)
     try:
         return truncate_to_seconds(value)
     except (ValueError, OverflowError) as error:
@@ -175,6 +177,11 @@ def _read_time(value: object) -> str:
         raise _wrong_types_error(
             f'parsing time "{value}" as "{layout}": cannot parse "{value}" as "2006"'
         ) from error
+
+
+def _check_length(what: str, text: str, most: int) -> None:
+    if len(text) > most:
+        raise _wrong_types_error(f"{what} may not be more than {most} characters, got {len(text)}")
 
 
 def _read_int_or_string(value: object) -> int | str:

@@ -12,7 +12,7 @@ from ganger.domain.errors import FieldError
 from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER, MILLION, ORDERS, POLICIES, GpuPolicy
 from ganger.domain.kube.profile import Profile
 from ganger.domain.kube.resources import CPU, EPHEMERAL_STORAGE, MEMORY, PODS
-from ganger.domain.kube.times import format_go_duration, parse_duration_nanos
+from ganger.domain.kube.times import MAX_TIME_CHARS, format_go_duration, parse_duration_nanos
 from ganger.domain.nodes.plugins.gpu_packing import MAX_FIRST_RANK_WEIGHT
 from ganger.interpreting.admission import faults, names
 
@@ -60,7 +60,9 @@ def parse_gpu_policy_settings(
             continue
         words = (_AUTO, _NEVER) if key == _RELEASE else (_NEVER,)
         nanos = None if text in words else parse_duration_nanos(text)
-        if text not in words and (nanos is None or nanos < 0):
+        if len(text) > MAX_TIME_CHARS:
+            errors.append(faults.too_long(f"ganger.{key}", MAX_TIME_CHARS))
+        elif text not in words and (nanos is None or nanos < 0):
             allowed = f"must be a duration such as 90s or 12h, or {' or '.join(words)}"
             rule = "must not be negative" if nanos else allowed
             errors.append(faults.invalid(f"ganger.{key}", text, rule))

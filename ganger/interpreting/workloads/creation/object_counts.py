@@ -6,11 +6,11 @@ what a change has added before a job is added to it, and what the change has rem
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
-from functools import lru_cache
 from typing import NamedTuple
 
 from msgspec import json
 
+from ganger.domain.caches import bounded_cache
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
 from ganger.interpreting.creation.containers import Json
@@ -80,7 +80,7 @@ def _count_added_objects(before: State, now: State, kind: str, namespace: str, a
     return count
 
 
-@lru_cache(maxsize=4096)
+@bounded_cache(4096, key_bytes=4096)
 def _object_counts_of_job(reader: JobReader, body: bytes) -> Mapping[str, int]:
     """Return the number of objects of each kind that a submitted job makes. Cached for later jobs."""
     try:

@@ -3,13 +3,14 @@
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from functools import cached_property, lru_cache
+from functools import cached_property
 from itertools import chain
 from operator import attrgetter
 from typing import Final, NamedTuple
 
 import msgspec
 
+from ganger.domain.caches import bounded_cache
 from ganger.domain.events.unchecked_names import sanitize_name, sanitize_owner_kind
 from ganger.domain.kube.job_indexes import JOB_NAME, JOB_UID
 from ganger.domain.kube.kinds import POD
@@ -137,7 +138,7 @@ class OwnerChains:
         return None if above is None else self._get_or_create_node(above, below, depth)
 
 
-@lru_cache(maxsize=4096)
+@bounded_cache(4096, key_bytes=4096)
 def _owners_of_job(body: bytes) -> OwnerMetadata:
     """Each copy of a State, and each past moment, builds its index from mostly the same jobs."""
     return OwnerMetadata.from_metadata(msgspec.json.decode(body)["metadata"])

@@ -2,11 +2,11 @@
 
 from collections.abc import Iterable
 from contextlib import suppress
-from functools import lru_cache
 from typing import Final
 
 import msgspec
 
+from ganger.domain.caches import bounded_cache
 from ganger.domain.state.state import State
 from ganger.interpreting.workloads.jobs.job_kind import JOB_KIND, JobKind, read_job_kind
 from ganger.interpreting.workloads.jobs.reader import JobReader
@@ -76,7 +76,7 @@ def readers_in(state: State) -> ReadersByKind:
     return parse_declared_readers(*(each.body for each in list(logged.values()))) if logged else READER_OF
 
 
-@lru_cache(maxsize=32)
+@bounded_cache(32, key_bytes=65536)
 def parse_declared_readers(*bodies: bytes) -> ReadersByKind:
     """Return the built-in readers plus one for each logged JobKind. Skip JobKinds that do not parse.
 
@@ -89,7 +89,7 @@ def parse_declared_readers(*bodies: bytes) -> ReadersByKind:
     return readers_with(declarations)
 
 
-_declared_reader: Final = lru_cache(maxsize=256)(JobKindReader)
+_declared_reader: Final = bounded_cache(256, key_bytes=8192)(JobKindReader)
 
 
 def kind_names(readers: Iterable[JobReader]) -> frozenset[str]:

@@ -5,11 +5,11 @@ So a change of a reader never changes the State that an older log folds to.
 
 from collections.abc import Mapping
 from contextlib import suppress
-from functools import lru_cache
 from typing import Any, NamedTuple
 
 import msgspec
 
+from ganger.domain.caches import bounded_cache
 from ganger.domain.events.envelope import canonical_json
 from ganger.domain.state.wanted_pods import ANY_LABEL, SUMMARY
 from ganger.interpreting.workloads.jobs.reader import JobFacts, JobReader
@@ -25,7 +25,7 @@ class ParsedJob(NamedTuple):
     body: bytes
 
 
-@lru_cache(maxsize=256)
+@bounded_cache(256, key_bytes=8192)
 def parse_and_summarize_job(reader: JobReader, trimmed: bytes) -> ParsedJob:
     """Parse a job. Cached, since most changes of a job leave its `trimmed` manifest as it was."""
     manifest, facts = msgspec.json.decode(trimmed), None

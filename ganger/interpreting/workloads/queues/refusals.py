@@ -5,9 +5,9 @@ proportion and resourcequota; KAI's capacity policy.
 """
 
 import re
-from functools import lru_cache
 from typing import Final
 
+from ganger.domain.caches import bounded_cache
 from ganger.domain.events import VerdictObserved
 from ganger.domain.objects import StatusCondition
 from ganger.interpreting.workloads.reporters.disruptions import DEACTIVATED
@@ -91,7 +91,7 @@ def queue_refusal_reasons(verdict: VerdictObserved) -> tuple[str, ...]:
     return reasons
 
 
-@lru_cache(maxsize=4096)
+@bounded_cache(4096, key_bytes=1024)
 def _reasons_in(message: str) -> tuple[str, ...]:
     """As with nodes, the selectors and taints of flavors count only if there is no other reason."""
     reasons = {
