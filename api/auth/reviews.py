@@ -20,6 +20,7 @@ from ganger.api.errors import ServiceUnavailable
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.errors import ClusterError, RequestRefused
 from ganger.sources.api_server.kubeconfig import ClusterAccess
+from ganger.sources.api_server.link import ServerLink
 from ganger.store.bounded_store import BoundedStore
 from ganger.worker.clocks import steady_us
 
@@ -107,7 +108,8 @@ class KubernetesAuthority:
         self._cluster = cluster
         self._tokens = TtlCache[_ReviewStatus](MAX_CACHED_TOKENS, CACHE_TTL_US, now_us)
         self._rights = TtlCache[_ReviewStatus](MAX_CACHED_RIGHTS, CACHE_TTL_US, now_us)
-        self._clients = [ApiClient(access, patience_s=TIMEOUT_S) for _ in range(CONNECTIONS)]
+        link = ServerLink(access, warn=log.warning)
+        self._clients = [ApiClient(link, patience_s=TIMEOUT_S) for _ in range(CONNECTIONS)]
         self._free: LifoQueue[ApiClient] = LifoQueue()
         for client in self._clients:
             self._free.put(client)

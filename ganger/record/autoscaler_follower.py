@@ -15,12 +15,11 @@ from ganger.domain.state.state import State
 from ganger.interpreting.observing.observer import Observation, deletion_observation
 from ganger.interpreting.workloads.read_kinds.autoscaler_status import AUTOSCALER_STATUS, STATUS_NAME
 from ganger.interpreting.workloads.trimming.observed_manifests import best_effort_object_key
-from ganger.record.reflector import WATCH_TIMEOUTS_S
 from ganger.record.reflectors import JOIN_TIMEOUT_S
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.errors import ClusterError, RequestRefused
 from ganger.sources.api_server.lists import Collection, fetch_page, list_all_objects
-from ganger.sources.api_server.watches import watch
+from ganger.sources.api_server.watches import WATCH_TIMEOUTS_S, watch
 from ganger.sources.autoscaler_namespace import autoscaler_namespace
 
 _BETWEEN_WATCHES_S: Final = 1.0

@@ -1,7 +1,7 @@
 """Follows one kind: a list, then one watch after the other, each from the last version that was seen.
 
 A dead connection and a quiet kind look the same, and bookmarks are not promised. So each watch asks to be
-ended after less than a minute. A connection without a byte for longer than the client's read timeout is dead.
+ended before `MAX_SILENCE_S`, which also limits the small requests between two watches.
 
 A server accepts a watch with the version of another or a restored cluster, and then sends nothing. So the
 cluster's uid is compared before each watch. The version is compared too, unless the last watch was healthy.
@@ -35,6 +35,8 @@ from ganger.sources.api_server.errors import ClusterError, CredentialsFailed, Re
 from ganger.sources.api_server.identity import fetch_cluster_uid
 from ganger.sources.api_server.lists import PAGE_SIZE, Collection, fetch_page
 from ganger.sources.api_server.watches import (
+    MAX_SILENCE_S,
+    WATCH_TIMEOUTS_S,
     WatchEvent,
     fetch_resource_version,
     parse_resource_version,
@@ -42,8 +44,6 @@ from ganger.sources.api_server.watches import (
     watch_list,
 )
 
-WATCH_TIMEOUTS_S: Final = range(45, 60)
-"""Below the client's read timeout, and the minute after which load balancers close idle connections."""
 CATCH_UP_TIMEOUT_S: Final = 1
 CATCH_UP_READ_TIMEOUT_S: Final = 5
 """Not every proxy passes the timeout on, or the end of a watch."""
@@ -112,7 +112,7 @@ class Reflector:
     def _require_same_cluster(self) -> None:
         if not self._identity:
             return
-        uid = fetch_cluster_uid(self.client)
+        uid = fetch_cluster_uid(self.client, MAX_SILENCE_S)
         if not uid:
             raise ClusterError(
                 f"{self.client.who} does not show the namespace kube-system, which identifies the cluster: "
@@ -149,9 +149,8 @@ class Reflector:
     def _watch(self) -> None:
         reached = parse_resource_version(self.version)
         is_sure = self._is_version_trusted and not self._is_behind
-        newest = (
-            0 if is_sure else parse_resource_version(fetch_resource_version(self.client, self.collection))
-        )
+        current = "" if is_sure else fetch_resource_version(self.client, self.collection, MAX_SILENCE_S)
+        newest = parse_resource_version(current)
         if 0 < newest < reached:  # the cluster's etcd was restored from a backup
             self.version = ""
             self._put(WatchBroke(self._scope, self._now(), "restored"))

@@ -4,8 +4,7 @@ The caller decides whether to retry, because a request without an answer may or 
 After a `Retry-After`, all requests in the same lane wait. Source: client-go, rest/with_retry.go.
 """
 
-import os
-import ssl
+import math
 import time
 from collections import OrderedDict, deque
 from collections.abc import Callable, Mapping
@@ -17,13 +16,9 @@ from typing import Any, Final, Literal, NamedTuple, Protocol
 import msgspec
 
 from ganger.sources.api_server.client import retry_after_seconds
-from ganger.sources.api_server.credentials import Credentials
 from ganger.sources.api_server.errors import ClusterError, describe_connection_error
-from ganger.sources.api_server.kubeconfig import ClusterAccess
-from ganger.sources.api_server.proxies import proxy_for
-from ganger.sources.api_server.tls import tls_context
-from ganger.sources.http_client.transport import NoAnswer, NoRoute, Transport, read_body
-from ganger.sources.http_client.urls import parse_url
+from ganger.sources.api_server.link import ServerConnection, ServerLink, is_login_refused
+from ganger.sources.http_client.transport import NoAnswer, NoRoute, read_body
 
 CONNECTIONS: Final = 16
 REQUEST_TIMEOUT_S: Final = 40
@@ -46,6 +41,7 @@ class WriteRequest(NamedTuple):
     """A request to the API server. `path` includes the query; a PATCH defaults to a strategic merge.
 
     Urgent requests are sent first. A lane is a named FIFO queue, and lanes are served round-robin.
+    `patience_s` shortens the read timeout.
     """
 
     method: Literal["GET", "POST", "PATCH", "DELETE"]
@@ -54,6 +50,7 @@ class WriteRequest(NamedTuple):
     content_type: str | None = None
     urgent: bool = False
     lane: str = ""
+    patience_s: float = math.inf
 
 
 class ServerAnswer(NamedTuple):
@@ -102,29 +99,21 @@ _Queued = tuple[WriteRequest, Future[ServerAnswer]]
 
 
 class RequestPool:
-    """Sends requests to the API server of `access`, on up to `connections` threads.
+    """Sends requests over `link`, on up to `connections` threads.
 
     These threads call `leads` before each request, to check leadership, and `wake` after each response.
     """
 
     def __init__(
         self,
-        access: ClusterAccess,
+        link: ServerLink,
         *,
         leads: Callable[[], bool],
         wake: Callable[[], None],
         connections: int = CONNECTIONS,
-        environment: Mapping[str, str] = os.environ,
     ) -> None:
-        url = parse_url(access.cluster.server)
-        assert url is not None, "an ApiClient has refused any other"
-        self._access, self._leads, self._wake = access, leads, wake
-        self._credentials = Credentials(access, secured=url.scheme == "https")
-        proxy, name = proxy_for(url, access.cluster.proxy_url, environment), access.cluster.tls_server_name
-        self._transports = [
-            Transport(url, proxy=proxy, tls=self._tls_context, server_name=name or None)
-            for _ in range(connections)
-        ]
+        self._link, self._leads, self._wake = link, leads, wake
+        self._connections = [ServerConnection(link) for _ in range(connections)]
         self._changed = Condition()
         self._urgent: OrderedDict[str, deque[_Queued]] = OrderedDict()
         self._others: OrderedDict[str, deque[_Queued]] = OrderedDict()
@@ -144,10 +133,10 @@ class RequestPool:
             future.add_done_callback(self._unanswered.discard)
             lanes = self._urgent if request.urgent else self._others
             lanes.setdefault(request.lane, deque()).append((request, future))
-            if len(self._threads) < len(self._transports):
-                transport = self._transports[len(self._threads)]
+            if len(self._threads) < len(self._connections):
+                connection = self._connections[len(self._threads)]
                 self._threads.append(
-                    Thread(target=self._run_sender_loop, args=[transport], name="send", daemon=True)
+                    Thread(target=self._run_sender_loop, args=[connection], name="send", daemon=True)
                 )
                 self._threads[-1].start()
             self._changed.notify()
@@ -168,25 +157,22 @@ class RequestPool:
         with self._changed:
             self._is_closed = True
             self._changed.notify_all()
-        for transport in self._transports:
-            transport.abort()
+        for connection in self._connections:
+            connection.transport.abort()
         for thread in self._threads:
             thread.join()
 
-    def _tls_context(self) -> ssl.SSLContext:
-        return tls_context(self._access.cluster, self._credentials.client_certificate())
-
-    def _run_sender_loop(self, transport: Transport) -> None:
+    def _run_sender_loop(self, connection: ServerConnection) -> None:
         while (queued := self._wait_for_next_request()) is not None:
             request, future = queued
             if not future.set_running_or_notify_cancel():
                 continue
             try:
-                future.set_result(self._send_with_auth_retry(transport, request))
+                future.set_result(self._send_with_auth_retry(connection, request))
             except Exception as error:  # noqa: BLE001 — raised in the loop, by `result`
                 future.set_exception(error)
             self._wake()
-        transport.close()
+        connection.transport.close()
 
     def _wait_for_next_request(self) -> _Queued | None:
         """Wait for the next request of a lane that is not paused; None when the pool is closed and empty."""
@@ -210,12 +196,12 @@ class RequestPool:
             self._paused_until_s[lane] = max(until, self._paused_until_s.get(lane, 0))
             self._changed.notify_all()  # idle threads learn when to wake
 
-    def _send_with_auth_retry(self, transport: Transport, request: WriteRequest) -> ServerAnswer:
+    def _send_with_auth_retry(self, connection: ServerConnection, request: WriteRequest) -> ServerAnswer:
         try:
-            answer = self._send_once(transport, request)
-            if answer.code == HTTPStatus.UNAUTHORIZED and self._credentials.discard_cached():
-                transport.close()  # a client certificate belongs to the connection
-                answer = self._send_once(transport, request)
+            answer = self._send_once(connection, request)
+            is_refused = not answer.ok and is_login_refused(answer.code, answer.message.encode())
+            if is_refused and connection.renew_login():
+                answer = self._send_once(connection, request)
         except NoAnswer as error:
             return no_response_placeholder(f"the API server {describe_connection_error(error.cause)}")
         except NoRoute as error:
@@ -224,17 +210,21 @@ class RequestPool:
             return no_response_placeholder(str(error))
         return answer
 
-    def _send_once(self, transport: Transport, request: WriteRequest) -> ServerAnswer:
+    def _send_once(self, connection: ServerConnection, request: WriteRequest) -> ServerAnswer:
         kind = request.content_type or (STRATEGIC_PATCH if request.method == "PATCH" else JSON)
-        headers = [("Accept", JSON), ("Content-Type", kind), *self._credentials.auth_headers()]
+        headers = [("Accept", JSON), ("Content-Type", kind), *connection.prepare_request()]
         if self._is_closed or not self._leads():
             return no_response_placeholder("this replica does not lead")
         document = None if request.body is None else msgspec.json.encode(request.body)
-        timeout_s = self._access.request_timeout_s or REQUEST_TIMEOUT_S
-        response = transport.exchange(request.method, request.path, headers, document, patience_s=timeout_s)
-        if seconds := retry_after_seconds(response):
-            self._pause_lane_for_retry_after(request.lane, seconds)
-        body = read_body(response)
+        patience_s = min(request.patience_s, self._link.access.request_timeout_s or REQUEST_TIMEOUT_S)
+        with connection.awaiting_answer():
+            response = connection.transport.exchange(
+                request.method, request.path, headers, document, patience_s=patience_s
+            )
+            if seconds := retry_after_seconds(response):
+                self._pause_lane_for_retry_after(request.lane, seconds)
+            self._link.report_warnings(response)
+            body = read_body(response)
         try:
             return ServerAnswer(response.status, msgspec.json.decode(body, type=dict[str, Any]))
         except (msgspec.DecodeError, UnicodeDecodeError):

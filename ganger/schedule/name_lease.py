@@ -104,7 +104,9 @@ class NameLease:
 
     def _send_request(self, request: WriteRequest) -> None:
         self._asked_s = self._steady()
-        self._asked = request.method, self._requests.send(request._replace(urgent=True, lane=self._path))
+        # A later answer could not confirm the Lease.
+        request = request._replace(urgent=True, lane=self._path, patience_s=RENEW_DEADLINE_S)
+        self._asked = request.method, self._requests.send(request)
 
     def _handle_answer(self, method: str, answer: ServerAnswer) -> None:
         self._due_s = self._steady() + (
@@ -192,7 +194,8 @@ def build_lease_dry_run_probe(name: str, holder: str) -> Probe:
     def obstacle_from_answer(answer: ServerAnswer) -> Obstacle | None:
         return None if answer.ok or answer.code in _NO_LEASES_CODES else _lease_failure_obstacle(name, answer)
 
-    return Probe(_build_lease_apply_request(name, holder, "&force=true&dryRun=All"), obstacle_from_answer)
+    request = _build_lease_apply_request(name, holder, "&force=true&dryRun=All")
+    return Probe(request._replace(patience_s=RENEW_DEADLINE_S), obstacle_from_answer)
 
 
 def _build_lease_apply_request(name: str, holder: str, options: str = "") -> WriteRequest:

@@ -12,6 +12,7 @@ from ganger.interpreting.workloads.needed_kinds import SCHEDULING_KINDS_BY_NAME
 from ganger.record.obstacles import Obstacle, ObstacleReason
 from ganger.record.reflectors import discover_collections
 from ganger.schedule.api_requests import ServerAnswer, WriteRequest, pod_api_path
+from ganger.schedule.leading import RENEW_DEADLINE_S
 from ganger.schedule.scheduler_metrics import SchedulerMetrics
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.errors import RequestRefused
@@ -105,7 +106,7 @@ class Probe(NamedTuple):
 
 def _build_rbac_probe(reason: ObstacleReason, right: NeededRight) -> Probe:
     return Probe(
-        WriteRequest("POST", ACCESS_REVIEWS_PATH, build_access_review(right)),
+        WriteRequest("POST", ACCESS_REVIEWS_PATH, build_access_review(right), patience_s=RENEW_DEADLINE_S),
         partial(_access_review_obstacle, reason, right),
     )
 

@@ -162,7 +162,7 @@ class Replica:
 
     def run(self) -> None:
         """Run as leader or standby until stopped. Raises NameTaken, and the errors of `Recorder.run`."""
-        with self._watchdog.run_in_background(self._client.access):
+        with self._watchdog.run_in_background(self._client.link):
             while (lead := self._wait_for_leadership()) is not None:
                 try:
                     self._run_as_leader(lead)
@@ -234,7 +234,7 @@ class Replica:
             stack.enter_context(lead)
             client = stack.enter_context(closing(self._client.clone()))  # the recorder aborts this client
             requests = stack.enter_context(
-                closing(RequestPool(client.access, leads=lead.is_leading, wake=self._wake_recorder))
+                closing(RequestPool(client.link, leads=lead.is_leading, wake=self._wake_recorder))
             )
             name = NameLease(self._role.name, lead, requests, self._steady)
             stack.callback(name.release)

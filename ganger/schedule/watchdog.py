@@ -18,7 +18,7 @@ from ganger.record.progress import RecorderProgress
 from ganger.schedule.api_requests import RequestPool, RequestSender, ServerAnswer
 from ganger.schedule.leading import Leadership
 from ganger.schedule.probes import Probe
-from ganger.sources.api_server.kubeconfig import ClusterAccess
+from ganger.sources.api_server.link import ServerLink
 
 POLL_INTERVAL_S: Final = 0.25
 TRY_EVERY_S: Final = 5
@@ -65,9 +65,9 @@ class Watchdog:
         return not (self._has_failed or is_blind or self._progress.idle_s() > HUNG_TIMEOUT_S)
 
     @contextmanager
-    def run_in_background(self, access: ClusterAccess) -> Iterator[None]:
+    def run_in_background(self, link: ServerLink) -> Iterator[None]:
         ended = Event()
-        with closing(RequestPool(access, leads=lambda: True, wake=lambda: None, connections=1)) as requests:
+        with closing(RequestPool(link, leads=lambda: True, wake=lambda: None, connections=1)) as requests:
 
             def watch() -> None:
                 while not ended.wait(POLL_INTERVAL_S):

@@ -10,6 +10,7 @@ import pytest
 
 from ganger.schedule.api_requests import STRATEGIC_PATCH, RequestPool, WriteRequest
 from ganger.sources.api_server.kubeconfig import ClusterAccess, ClusterEntry, UserEntry
+from ganger.sources.api_server.link import ServerLink
 from support.api_servers.scripted_api_server import ScriptedApiServer, http_reply, serving_tls
 
 PATIENCE_S = 60
@@ -42,7 +43,7 @@ def way():
             name="test", cluster=ClusterEntry(server=f"http://127.0.0.1:{server.server_port}")
         )
         way.pool = RequestPool(
-            access, leads=lambda: way.leads, wake=way.woken.release, connections=1, environment={}
+            ServerLink(access), leads=lambda: way.leads, wake=way.woken.release, connections=1
         )
         way.send = lambda path, **more: way.pool.send(WriteRequest("PATCH", path, {"a": 1}, **more))
         yield way
@@ -71,7 +72,7 @@ def test_a_refused_token_is_replaced_by_the_renewed_one(tmp_path):
     with ScriptedApiServer(serving_tls()).answer("/a", refuse_and_renew, http_reply({})).running() as server:
         cluster = ClusterEntry(server=server.url, insecure_skip_tls_verify=True)
         access = ClusterAccess(name="test", cluster=cluster, user=UserEntry(token_file=str(token)))
-        with closing(RequestPool(access, leads=lambda: True, wake=lambda: None, environment={})) as pool:
+        with closing(RequestPool(ServerLink(access), leads=lambda: True, wake=lambda: None)) as pool:
             assert pool.send(WriteRequest("POST", "/a", {})).result(PATIENCE_S).ok
     assert [each.headers["authorization"] for each in server.requests] == ["Bearer old", "Bearer new"]
 

@@ -24,6 +24,7 @@ from ganger.schedule.api_requests import MERGE_PATCH, RequestPool, no_response_p
 from ganger.schedule.binder import Binder
 from ganger.schedule.claims.claim_actuator import ClaimActuator
 from ganger.sources.api_server.kubeconfig import load_context
+from ganger.sources.api_server.link import ServerLink
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.api_servers.real_api_server import TIMEOUT_S, needs_assets, wait_until
@@ -210,7 +211,9 @@ WITH_GPU = {"resourceClaims": [{"name": "gpu", "resourceClaimName": "gpu"}]}
 @pytest.fixture
 def bench(real, sqlite_store, tmp_path):
     kubeconfig = write_kubeconfig(tmp_path, real.url, cluster=real.cluster, user={"token": "reader"})
-    pool = RequestPool(load_context([kubeconfig]), leads=lambda: True, wake=lambda: None, connections=2)
+    pool = RequestPool(
+        ServerLink(load_context([kubeconfig])), leads=lambda: True, wake=lambda: None, connections=2
+    )
     yield Bench(real, sqlite_store, pool)
     pool.close()
 

@@ -132,15 +132,18 @@ def run_recorder_until_signal(
         from ganger.questions.open_cluster import open_for_writing
         from ganger.report.caches import fill_caches_in_background
         from ganger.sources.api_server.client import ApiClient
+        from ganger.sources.api_server.link import ServerLink
         from ganger.sources.api_server.opening import resolve_cluster_access
         from ganger.store.space import watch_space
+
+        def connect() -> ApiClient:
+            access = resolve_cluster_access(context, kubeconfig, overrides=settings.overrides)
+            return ApiClient(ServerLink(access, warn=print_note))
 
         use_one_malloc_arena()
         with (
             prepare_http_server(settings, serving) if serves else nullcontext() as serve,
-            closing(
-                ApiClient(resolve_cluster_access(context, kubeconfig, overrides=settings.overrides))
-            ) as client,
+            closing(connect()) as client,
             open_for_writing(Settings(settings.store, settings.cluster)) as cluster,
             watch_space(cluster.log.store, store_capacity) as space,
         ):

@@ -138,11 +138,12 @@ def _prepare_live_recorder(
     from ganger.questions.open_cluster import open_for_writing
     from ganger.record.recorder import Recorder
     from ganger.sources.api_server.client import ApiClient
+    from ganger.sources.api_server.link import ServerLink
     from ganger.sources.api_server.opening import resolve_cluster_access
     from ganger.sources.api_server.watch_rights import probe_watch_rights
 
     access = resolve_cluster_access(observed.context, observed.kubeconfig, overrides=observed.overrides)
-    client = opened.enter_context(closing(ApiClient(access)))
+    client = opened.enter_context(closing(ApiClient(ServerLink(access, warn=print_note))))
     if (rights := probe_watch_rights(client, namespaces, access.namespace, declarations)) is None:
         return None
     store = Path(opened.enter_context(TemporaryDirectory(prefix="ganger-")), "followed.db")

@@ -6,9 +6,7 @@ Retry-After. All of that is waited for here. What is raised is final, and has ad
 """
 
 import io
-import os
-import re
-import ssl
+import math
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing
@@ -24,9 +22,7 @@ import msgspec
 from urllib3 import BaseHTTPResponse
 
 from ganger.domain.kube.url_masking import mask_secrets
-from ganger.sources.api_server.credentials import Credentials
 from ganger.sources.api_server.errors import (
-    BadKubeconfig,
     ClusterError,
     CredentialsFailed,
     RequestRefused,
@@ -35,11 +31,9 @@ from ganger.sources.api_server.errors import (
     describe_connection_error,
 )
 from ganger.sources.api_server.kubeconfig import ClusterAccess
-from ganger.sources.api_server.proxies import proxy_for
-from ganger.sources.api_server.tls import tls_context
+from ganger.sources.api_server.link import ServerConnection, ServerLink, is_login_refused, warnings_of
 from ganger.sources.http_client.exchange import WholeResponse
-from ganger.sources.http_client.transport import NoAnswer, NoRoute, Transport, read_body, stream_body
-from ganger.sources.http_client.urls import parse_url
+from ganger.sources.http_client.transport import NoAnswer, NoRoute, read_body, stream_body
 
 READ_TIMEOUT_S: Final = 75
 """Longer than the minute after which an API server gives up by itself."""
@@ -49,7 +43,6 @@ DEFAULT_RETRY_AFTER_S: Final = 1.0
 SERVER_TIME_TIMEOUT_S: Final = 3
 
 _JSON: Final = "application/json"
-_WARNING: Final = re.compile(r'299 \S+ "((?:[^"\\]|\\.)*)"')
 _NO_QUERY: Final[Mapping[str, str | int]] = {}
 
 Body = TypeVar("Body")
@@ -79,52 +72,47 @@ class _StatusBody(msgspec.Struct, frozen=True):
 class ApiClient:
     """A read-only client of one Kubernetes API server, over one connection.
 
-    `pause` is the sleep function between retries. `patience_s` is the read timeout in seconds.
+    Clients that are given the same ServerLink share it. `pause` is the sleep function between retries.
+    `patience_s` is the read timeout in seconds; the `patience_s` of a request can only shorten it.
     """
 
     def __init__(
         self,
-        access: ClusterAccess,
+        server: ClusterAccess | ServerLink,
         *,
-        environment: Mapping[str, str] = os.environ,
         pause: Callable[[float], None] = time.sleep,
         patience_s: float = READ_TIMEOUT_S,
-        credentials: Credentials | None = None,
     ) -> None:
-        server, url = mask_secrets(access.cluster.server), parse_url(access.cluster.server)
-        if url is None:
-            raise BadKubeconfig(f"context {access.name!r}: {server!r} is not the URL of a server")
-        self.access = access
-        self.who = f"the API server {server} (context {access.name!r})"
+        self.link = server if isinstance(server, ServerLink) else ServerLink(server)
+        self.access = access = self.link.access
+        self.who = f"the API server {mask_secrets(access.cluster.server)} (context {access.name!r})"
         """The name of the server in messages."""
-        self._credentials = credentials or Credentials(access, secured=url.scheme == "https")
-        self._alike = partial(ApiClient, access, environment=environment, pause=pause, patience_s=patience_s)
         self._patience_s = patience_s
         self._pause = pause
-        self._transport = Transport(
-            url,
-            proxy=proxy_for(url, access.cluster.proxy_url, environment),
-            tls=self._tls_context,
-            server_name=access.cluster.tls_server_name or None,
-        )
-
-    def _tls_context(self) -> ssl.SSLContext:
-        return tls_context(self.access.cluster, self._credentials.client_certificate())
+        self._connection = ServerConnection(self.link)
 
     def close(self) -> None:
-        self._transport.close()
+        self._connection.transport.close()
 
     def clone(self) -> "ApiClient":
-        """A client for another thread: the same credentials, and a connection of its own."""
-        return self._alike(credentials=self._credentials)
+        """A client for another thread: the same link, and a connection of its own."""
+        return ApiClient(self.link, pause=self._pause, patience_s=self._patience_s)
 
     def abort(self) -> None:
         """Make the current request and all later ones fail. Safe to call from any thread."""
-        self._transport.abort()
+        self._connection.transport.abort()
 
-    def get_and_decode(self, path: str, form: type[Body], query: Mapping[str, str | int] = _NO_QUERY) -> Body:
+    def get_and_decode(
+        self,
+        path: str,
+        form: type[Body],
+        query: Mapping[str, str | int] = _NO_QUERY,
+        *,
+        patience_s: float = math.inf,
+    ) -> Body:
         """Send a GET, and decode the JSON response as the type `form`. Raises as `get`."""
-        return self.decode_body(self.get(path, query).body, form, path)
+        _, body = self._request_with_retries(path, query, _JSON, patience_s=patience_s)
+        return self.decode_body(body, form, path)
 
     def decode_body(self, body: bytes | msgspec.Raw, form: type[Body], path: str) -> Body:
         """Decode the JSON response for `path` as the type `form`. Raises RequestRefused."""
@@ -164,7 +152,7 @@ class ApiClient:
 
         Uses a new connection, since an old one is dead after the machine has slept. Raises as `get`.
         """
-        with closing(self._alike(credentials=self._credentials, patience_s=SERVER_TIME_TIMEOUT_S)) as client:
+        with closing(ApiClient(self.link, patience_s=SERVER_TIME_TIMEOUT_S)) as client:
             try:
                 return _parse_date_header(client._request_once("/version", _NO_QUERY, _JSON)[0])
             except IncompleteRead as error:
@@ -176,24 +164,25 @@ class ApiClient:
         query: Mapping[str, str | int],
         *,
         in_bursts: bool = False,
-        patience_s: float | None = None,
+        patience_s: float = math.inf,
     ) -> Iterator[bytes]:
         """Send a GET, and return an iterator over the response's lines, with their line ends.
 
         Returns once the headers have arrived. `in_bursts` delays lines by some hundredths of a second to save
-        cpu. `patience_s` overrides the client's read timeout. Raises as `get`; iterating raises Unreachable
-        or StreamStalled. Call `close` if you stop reading early.
+        cpu. Raises as `get`; iterating raises Unreachable or StreamStalled. Call `close` if you stop reading
+        early.
         """
-        response, _ = self._request_with_retries(path, query, _JSON, silent_s=patience_s or self._patience_s)
+        response, _ = self._request_with_retries(path, query, _JSON, streams=True, patience_s=patience_s)
         return self._read_lines(response, in_bursts=in_bursts)
 
     def _read_lines(self, response: BaseHTTPResponse, *, in_bursts: bool) -> Iterator[bytes]:
         rest = b""
         try:
-            for piece in stream_body(response, in_bursts=in_bursts):
-                lines = io.BytesIO(rest + piece).readlines()  # five times as fast as `split`
-                rest = b"" if piece.endswith(b"\n") else lines.pop()
-                yield from filterfalse(bytes.isspace, lines)
+            with self._connection.awaiting_answer():
+                for piece in stream_body(response, in_bursts=in_bursts):
+                    lines = io.BytesIO(rest + piece).readlines()  # five times as fast as `split`
+                    rest = b"" if piece.endswith(b"\n") else lines.pop()
+                    yield from filterfalse(bytes.isspace, lines)
         except NoAnswer as error:
             if isinstance(error.cause, TimeoutError):
                 raise StreamStalled(
@@ -208,14 +197,19 @@ class ApiClient:
         accept: str,
         sent: _RequestBody | None = None,
         *,
-        silent_s: float | None = None,
+        streams: bool = False,
+        patience_s: float = math.inf,
         tries: int = MAX_TRIES,
     ) -> tuple[BaseHTTPResponse, bytes]:
-        """Return the first successful response and its body; `silent_s` is a stream's read timeout."""
+        """Return the first successful response, and its body unless it `streams`."""
+        ask = partial(self._request_once, path, query, accept, sent, streams=streams, patience_s=patience_s)
         cut, renewed = 0, False
         for tries_left in reversed(range(tries)):
             try:
-                response, body = self._request_once(path, query, accept, sent, silent_s=silent_s)
+                response, body = ask()
+                if is_login_refused(response.status, body) and not renewed and self._connection.renew_login():
+                    renewed = True
+                    response, body = ask()
             except IncompleteRead as error:
                 cut += 1
                 if cut < MAX_INCOMPLETE_READS and tries_left:
@@ -227,11 +221,6 @@ class ApiClient:
                 ) from error
             if response.status == HTTPStatus.OK or (sent and response.status == HTTPStatus.CREATED):
                 return response, body
-            if _is_login_refused(response, body) and not renewed and self._credentials.discard_cached():
-                renewed = True
-                self.close()  # a client certificate belongs to the connection
-                if tries_left:
-                    continue
             again_in = retry_after_seconds(response)
             if again_in is None or not tries_left:
                 raise self._error_for_response(response, body, path)
@@ -245,7 +234,8 @@ class ApiClient:
         accept: str,
         sent: _RequestBody | None = None,
         *,
-        silent_s: float | None = None,
+        streams: bool = False,
+        patience_s: float = math.inf,
     ) -> tuple[BaseHTTPResponse, bytes]:
         """Send a request and read its answer. Raises IncompleteRead for half an answer, else as `get`.
 
@@ -254,18 +244,19 @@ class ApiClient:
         method, document = ("GET", None) if sent is None else sent[:2]
         query = query if sent is None or sent.is_review else {**query, "dryRun": "All"}
         target = path + (f"?{urlencode(query)}" if query else "")
-        streams = silent_s is not None
         headers = [("Accept", accept), ("Accept-Encoding", "identity" if streams else "gzip")]
         headers += [] if sent is None else [("Content-Type", sent.media_type)]
-        headers += self._credentials.auth_headers()
+        headers += self._connection.prepare_request()
         # A watch is silent for as long as nothing changes.
-        patience_s = silent_s or self.access.request_timeout_s or self._patience_s
+        limit_s = self._patience_s if streams else self.access.request_timeout_s or self._patience_s
         response = None
         try:
-            response = self._transport.request(
-                method, target, headers, document, patience_s=patience_s, repeatable=True
-            )
-            return response, b"" if streams and response.status == HTTPStatus.OK else read_body(response)
+            with self._connection.awaiting_answer():
+                response = self._connection.transport.request(
+                    method, target, headers, document, patience_s=min(patience_s, limit_s), repeatable=True
+                )
+                self.link.report_warnings(response)
+                return response, b"" if streams and response.status == HTTPStatus.OK else read_body(response)
         except NoRoute as error:
             raise Unreachable(f"{self.who} {error}") from error
         except NoAnswer as error:
@@ -275,8 +266,8 @@ class ApiClient:
 
     def _error_for_response(self, response: BaseHTTPResponse, body: bytes, path: str) -> ClusterError:
         withheld = "credentials are sent over TLS only: give the server an https:// URL in the kubeconfig"
-        if _is_login_refused(response, body):
-            if self._credentials.are_withheld:
+        if is_login_refused(response.status, body):
+            if self.link.credentials.are_withheld:
                 return CredentialsFailed(f"{self.who} asks for credentials, but {withheld}")
             user = self.access.user_name
             if not user:
@@ -295,16 +286,14 @@ class ApiClient:
         except (msgspec.DecodeError, UnicodeDecodeError):
             message = body[:200].decode(errors="replace")
         text = " ".join(message.split()) or response.reason or ""
-        if response.status == HTTPStatus.FORBIDDEN and self._credentials.are_withheld:
+        if response.status == HTTPStatus.FORBIDDEN and self.link.credentials.are_withheld:
             text = f"{text}; {withheld}"
         refused = f"{self.who} refused {path} ({response.status})"
         return RequestRefused(f"{refused}: {text}", code=response.status, words=text)
 
 
 def _build_reply(response: BaseHTTPResponse, body: bytes) -> Reply:
-    quoted = _WARNING.findall(response.headers.get("Warning", "").encode("latin-1").decode(errors="replace"))
-    warnings = tuple(re.sub(r"\\(.)", r"\1", each) for each in quoted)
-    return Reply(body, _parse_date_header(response) or int(time.time()) * 1_000_000, warnings)
+    return Reply(body, _parse_date_header(response) or int(time.time()) * 1_000_000, warnings_of(response))
 
 
 def retry_after_seconds(response: BaseHTTPResponse | WholeResponse) -> float | None:
@@ -323,9 +312,3 @@ def _parse_date_header(response: BaseHTTPResponse) -> int | None:
     except ValueError:
         return None
     return int(moment.timestamp()) * 1_000_000
-
-
-def _is_login_refused(response: BaseHTTPResponse, body: bytes) -> bool:
-    """Whether the status 401 is the API server's own. A webhook or a policy can choose it for a denial."""
-    is_denial = b"admission webhook" in body or b"ValidatingAdmissionPolicy" in body
-    return response.status == HTTPStatus.UNAUTHORIZED and not is_denial

@@ -33,8 +33,22 @@ class Certificate(NamedTuple):
     key: bytes
 
 
+class Login(NamedTuple):
+    """The authorization and impersonation headers of one request, and the plugin's output behind them."""
+
+    headers: tuple[tuple[str, str], ...] = ()
+    printed: "Credential | None" = None
+
+    @property
+    def plugin_certificate(self) -> Certificate | None:
+        printed = self.printed
+        if printed is None or not (printed.client_certificate_data and printed.client_key_data):
+            return None
+        return Certificate(printed.client_certificate_data.encode(), printed.client_key_data.encode())
+
+
 class Credentials:
-    """The credentials of a kubeconfig user. Token files are reread, and exec plugins rerun on expiry.
+    """The credentials of a kubeconfig user. Its files are reread, and exec plugins rerun on expiry.
 
     As in kubectl, a server without TLS gets only the impersonation headers, and the exec plugin runs only if
     the kubeconfig has no token, password or certificate. Source: client-go, `DirectClientConfig.ClientConfig`
@@ -59,30 +73,31 @@ class Credentials:
         has_own = user.token or user.token_file or user.username or has_certificate
         self._plugin = None if user.exec is None or has_own else ExecPlugin(user.exec, access)
 
-    def auth_headers(self) -> list[tuple[str, str]]:
-        """Return the authorization and impersonation headers; names can repeat. Raises CredentialsFailed."""
+    def login(self) -> Login:
+        """Return the login for the next request. Raises CredentialsFailed."""
         user = self._user
+        printed = None if self._plugin is None else self._plugin.credential()
         taken_on = [("User", user.as_user), ("Uid", user.as_uid)]
         taken_on += [("Group", group) for group in user.as_groups or ()]
         for key, values in (user.as_user_extra or {}).items():
             taken_on += [(f"Extra-{quote(key, safe='')}", value) for value in values]
-        authorization = self._authorization_header()
+        authorization = self._authorization_header(printed)
         if authorization and not authorization.isprintable():
             raise CredentialsFailed(f"the token of user {self._name!r} must be one line of text")
-        return [
+        headers = (
             *([("Authorization", authorization)] if authorization else []),
             *((f"Impersonate-{name}", value) for name, value in taken_on if value),
-        ]
+        )
+        return Login(headers, printed)
 
-    def _authorization_header(self) -> str | None:
+    def _authorization_header(self, printed: "Credential | None") -> str | None:
         user = self._user
         if user.token_file:  # read each time, since a kubelet writes a new one every hour
             return f"Bearer {read_credential_file(user.token_file).decode(errors='replace').strip()}"
         if user.token:
             return f"Bearer {user.token.strip()}"
-        if self._plugin is not None:
-            token = self._plugin.credential().token
-            return f"Bearer {token}" if token else None
+        if printed is not None:
+            return f"Bearer {printed.token}" if printed.token else None
         if user.username:
             return basic_auth_header_value(user.username.encode(), (user.password or "").encode())
         if user.auth_provider is not None:
@@ -106,24 +121,18 @@ class Credentials:
             )
         return token
 
-    def client_certificate(self) -> Certificate | None:
-        """The client certificate, if the user has one. Raises CredentialsFailed."""
+    def own_certificate(self) -> Certificate | None:
+        """Read the client certificate that the kubeconfig has or names. Raises CredentialsFailed."""
         user = self._user
         chain = read_data_or_file(user.client_certificate_data, user.client_certificate)
         key = read_data_or_file(user.client_key_data, user.client_key)
-        if chain and key:
-            return Certificate(chain, key)
-        if self._plugin is not None:
-            printed = self._plugin.credential()
-            if printed.client_certificate_data and printed.client_key_data:
-                return Certificate(printed.client_certificate_data.encode(), printed.client_key_data.encode())
-        return None
+        return Certificate(chain, key) if chain and key else None
 
-    def discard_cached(self) -> bool:
-        """Drop cached credentials; return True if an exec plugin or token file can supply new ones."""
+    def discard(self, refused: Login) -> bool:
+        """Forget a refused login; return True if an exec plugin or a file can supply a new one."""
         if self._plugin is not None:
-            self._plugin.clear_cache()
-        return self._plugin is not None or self._user.token_file is not None
+            self._plugin.discard(refused.printed)
+        return bool(self._plugin or self._user.token_file or self._user.client_certificate)
 
 
 class _TokenClaims(msgspec.Struct, frozen=True):
@@ -198,9 +207,11 @@ class ExecPlugin:
             cached = self._credential = self._run_command()
             return cached
 
-    def clear_cache(self) -> None:
-        """Drop the cached credential after a 401, so that the next request reruns the plugin."""
-        self._credential = None
+    def discard(self, refused: Credential | None) -> None:
+        """Make the next request rerun the command, unless it has already run since it printed `refused`."""
+        with self._lock:
+            if self._credential is refused:
+                self._credential = None
 
     def _run_command(self) -> Credential:
         entry, command = self._entry, self._entry.command

@@ -1,5 +1,6 @@
 """Reads the uid that identifies a cluster, and its version of Kubernetes."""
 
+import math
 from http import HTTPStatus
 
 import msgspec
@@ -37,15 +38,14 @@ def fetch_minor_version(client: ApiClient) -> int:
     return parse_minor_version(f"1.{version.emulation_minor}") or parse_minor_version(version.git_version)
 
 
-def fetch_cluster_uid(client: ApiClient) -> str:
+def fetch_cluster_uid(client: ApiClient, patience_s: float = math.inf) -> str:
     """Return the uid of the kube-system namespace, which identifies the cluster; "" if unreadable.
 
     Uses `list` with a field selector, since the user may lack the right to `get` namespaces.
     """
+    query = {"fieldSelector": "metadata.name=kube-system"}
     try:
-        found = client.get_and_decode(
-            "/api/v1/namespaces", _Namespaces, {"fieldSelector": "metadata.name=kube-system"}
-        )
+        found = client.get_and_decode("/api/v1/namespaces", _Namespaces, query, patience_s=patience_s)
     except RequestRefused as error:
         if error.code != HTTPStatus.FORBIDDEN:
             raise

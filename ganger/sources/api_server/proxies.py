@@ -3,14 +3,19 @@
 Source: `proxy-url` of a kubeconfig, and Go's ProxyFromEnvironment, whose NO_PROXY takes networks, too.
 """
 
+import re
 from collections.abc import Mapping
 from ipaddress import ip_address, ip_network
+from typing import Final
 from urllib.parse import SplitResult
 
 from ganger.domain.kube.url_masking import mask_secrets
 from ganger.sources.api_server.errors import BadKubeconfig
 from ganger.sources.http_client.socks import SOCKS_SCHEMES
 from ganger.sources.http_client.urls import is_loopback_host, parse_url
+
+_DEFAULT_PORTS: Final = {"http": 80, "https": 443}
+_HOST_AND_PORT: Final = re.compile(r"(\[.*]|[^:]*):([0-9]+)")
 
 
 def proxy_for(
@@ -21,9 +26,7 @@ def proxy_for(
     Raises BadKubeconfig for a proxy of a kind that is not supported.
     """
     url = configured
-    if not url and not _bypasses_proxy(
-        server.hostname or "", server.port, _env_value(environment, "no_proxy")
-    ):
+    if not url and not _bypasses_proxy(server, _env_value(environment, "no_proxy")):
         url = _env_value(environment, f"{server.scheme}_proxy")
     if not url:
         return None
@@ -39,22 +42,23 @@ def _env_value(environment: Mapping[str, str], name: str) -> str:
     return environment.get(name.upper()) or environment.get(name) or ""
 
 
-def _bypasses_proxy(host: str, port: int | None, exceptions: str) -> bool:
-    """Whether `host` is loopback, or matches a host name, parent domain or CIDR in NO_PROXY."""
-    try:
-        address = ip_address(host)
-    except ValueError:
-        address = None
-    if is_loopback_host(host):
+def _bypasses_proxy(server: SplitResult, exceptions: str) -> bool:
+    """Whether `server` is on loopback, or matches an entry of NO_PROXY."""
+    host, port = server.hostname or "", server.port or _DEFAULT_PORTS[server.scheme]
+    entries = exceptions.replace(",", " ").lower().split()
+    return is_loopback_host(host) or any(_matches_entry(host, port, entry) for entry in entries)
+
+
+def _matches_entry(host: str, port: int, entry: str) -> bool:
+    """Whether an entry is `*`, or names `host`, a parent domain or its network, with `port` or with none."""
+    if entry == "*":
         return True
-    for each in exceptions.replace(" ", ",").lower().split(","):
-        name = each.removesuffix(f":{port}").removeprefix("*").removeprefix(".")
-        if each == "*" or (name and (host == name or host.endswith(f".{name}"))):
-            return True
-        if address is not None and "/" in name:
-            try:
-                if address in ip_network(name, strict=False):
-                    return True
-            except ValueError:
-                continue
-    return False
+    if with_port := _HOST_AND_PORT.fullmatch(entry):
+        if with_port[2] != str(port):
+            return False
+        entry = with_port[1]
+    try:
+        return ip_address(host) in ip_network(entry.strip("[]"), strict=False)
+    except ValueError:  # one of them is a name
+        name = entry.removeprefix("*").removeprefix(".")
+        return bool(name) and (host == name or host.endswith(f".{name}"))

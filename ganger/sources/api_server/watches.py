@@ -1,5 +1,6 @@
 """Watches: the changes of one kind, as an API server sends them, one JSON object a line."""
 
+import math
 from collections.abc import Iterator, Mapping
 from http import HTTPStatus
 from typing import Final, Literal
@@ -25,6 +26,10 @@ from ganger.sources.api_server.errors import RequestRefused
 from ganger.sources.api_server.lists import Collection
 
 WATCH_LIST_TIMEOUT_S: Final = 600
+MAX_SILENCE_S: Final = 45
+"""After so long without a byte, a watch's connection counts as dead, as by the health check of client-go."""
+WATCH_TIMEOUTS_S: Final = range(30, 40)
+"""Below `MAX_SILENCE_S`, and the minute after which load balancers close idle connections."""
 
 _END_OF_LIST: Final = "k8s.io/initial-events-end"
 
@@ -65,7 +70,7 @@ class _Failure(msgspec.Struct, frozen=True):
 
 
 def watch(
-    client: ApiClient, collection: Collection, version: str, timeout_s: int, patience_s: float | None = None
+    client: ApiClient, collection: Collection, version: str, timeout_s: int, patience_s: float = MAX_SILENCE_S
 ) -> Iterator[WatchEvent]:
     """Start a watch from a resourceVersion; once it is accepted, return an iterator over its events.
 
@@ -86,9 +91,10 @@ def watch_list(client: ApiClient, collection: Collection) -> Iterator[WatchEvent
     return _stream_watch_events(client, collection, {**query, "timeoutSeconds": WATCH_LIST_TIMEOUT_S})
 
 
-def fetch_resource_version(client: ApiClient, collection: Collection) -> str:
+def fetch_resource_version(client: ApiClient, collection: Collection, patience_s: float = math.inf) -> str:
     """Return the collection's current resourceVersion. Raises as `ApiClient.get`."""
-    return client.get_and_decode(collection.path, _Versioned, {"limit": 1}).metadata.resource_version
+    page = client.get_and_decode(collection.path, _Versioned, {"limit": 1}, patience_s=patience_s)
+    return page.metadata.resource_version
 
 
 def parse_resource_version(version: str) -> int:
@@ -102,7 +108,7 @@ def _stream_watch_events(
     query: Mapping[str, str | int],
     *,
     in_bursts: bool = False,
-    patience_s: float | None = None,
+    patience_s: float = MAX_SILENCE_S,
 ) -> Iterator[WatchEvent]:
     path, kind = collection.path, collection.kind
 

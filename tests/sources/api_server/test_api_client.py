@@ -11,6 +11,7 @@ import pytest
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.errors import ClusterError, CredentialsFailed, RequestRefused, Unreachable
 from ganger.sources.api_server.kubeconfig import ClusterAccess, ClusterEntry
+from ganger.sources.api_server.link import ServerLink
 from support.api_servers.scripted_api_server import (
     Reply,
     ScriptedApiServer,
@@ -28,7 +29,7 @@ PODS = "/api/v1/pods"
 @contextmanager
 def _client(url: str, pause: Callable[[float], None] = lambda seconds: None) -> Iterator[ApiClient]:
     access = ClusterAccess(name="prod", cluster=ClusterEntry(server=url), user_name="alice")
-    with closing(ApiClient(access, environment={}, pause=pause, patience_s=0.2)) as client:
+    with closing(ApiClient(ServerLink(access, environment={}), pause=pause, patience_s=0.2)) as client:
         yield client
 
 

@@ -126,7 +126,7 @@ def test_exec_plugin_runs_again_when_its_credentials_have_expired(
     server: ScriptedApiServer, tmp_path: Path
 ) -> None:
     shown = _sent_authorizations(tmp_path, server, _plugin(tmp_path, expires="2001-01-01T00:00:00Z"))
-    assert shown[:3] == ["Bearer alice-1", "Bearer alice-3", "Bearer alice-4"]  # the handshake has asked, too
+    assert shown[:3] == ["Bearer alice-1", "Bearer alice-2", "Bearer alice-3"]
 
 
 def test_exec_plugin_runs_again_after_a_401_response(server: ScriptedApiServer, tmp_path: Path) -> None:

@@ -20,7 +20,7 @@ SCHEDULING = "/apis/scheduling.k8s.io"
 
 
 def _served(server: ScriptedApiServer, groups=GROUPS) -> dict[str, Kind]:
-    client = ApiClient(ClusterAccess(name="prod", cluster=ClusterEntry(server=server.url)), environment={})
+    client = ApiClient(ClusterAccess(name="prod", cluster=ClusterEntry(server=server.url)))
     try:
         return {kind.qualified_name: kind for kind in served_kinds(client, groups)}
     finally:

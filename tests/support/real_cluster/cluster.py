@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from ganger.testing.manifests import Manifest, pod
+from support.api_servers.forwarder import Forwarder, forwarding
 from support.api_servers.real_api_server import (
     TIMEOUT_S,
     RealApiServer,
@@ -106,6 +107,7 @@ class RealCluster:
 
     def __init__(self, server: RealApiServer, folder: Path, *, forked: bool = False) -> None:
         self.client = server.client
+        self._port = server.client.base_url.port or 443
         self._forked = forked
         self.folder = folder
         self._starts = count(1)
@@ -120,10 +122,15 @@ class RealCluster:
 
     @contextmanager
     def ganger(
-        self, store: str, *options: str, through: Sequence[str] = (), program: Path = GANGER
+        self,
+        store: str,
+        *options: str,
+        through: Sequence[str] = (),
+        program: Path = GANGER,
+        verb: str = "schedule",
     ) -> Iterator[subprocess.Popen[bytes]]:
-        """`ganger schedule`, with the token of its service account. It is killed at the end."""
-        command = [program, "--store", store, "schedule", "--kubeconfig", self.kubeconfig, *options]
+        """`ganger VERB`, with the token of the scheduler's service account. It is killed at the end."""
+        command = [program, "--store", store, verb, "--kubeconfig", self.kubeconfig, *options]
         with (self.folder / f"ganger-{next(self._starts)}.log").open("wb") as log:
             starting = Forked if self._forked and not through else subprocess.Popen
             process = starting([*through, *command], stdout=log, stderr=log)
@@ -136,14 +143,24 @@ class RealCluster:
     @contextmanager
     def behind_a_gateway(self) -> Iterator[Gateway]:
         """A `ganger` that is started meanwhile reaches the server through a proxy."""
-        direct, folder = self.kubeconfig, self.folder / "gateway"
+        with gateway(self.folder, self._port) as proxy, self._reached_at(proxy.url):
+            yield proxy
+
+    @contextmanager
+    def behind_a_forwarder(self) -> Iterator[Forwarder]:
+        """A `ganger` that is started meanwhile reaches the server as through a load balancer."""
+        with forwarding(self._port) as forwarder, self._reached_at(f"https://127.0.0.1:{forwarder.port}"):
+            yield forwarder
+
+    @contextmanager
+    def _reached_at(self, url: str) -> Iterator[None]:
+        before, folder = self.kubeconfig, self.folder / f"port-{url.rpartition(':')[2]}"
         folder.mkdir(exist_ok=True)
-        with gateway(self.folder, self.client.base_url.port or 443) as proxy:
-            self.kubeconfig = write_kubeconfig(folder, proxy.url, **self._reached_as)
-            try:
-                yield proxy
-            finally:
-                self.kubeconfig = direct
+        self.kubeconfig = write_kubeconfig(folder, url, **self._reached_as)
+        try:
+            yield
+        finally:
+            self.kubeconfig = before
 
     def notes(self) -> str:
         """All that `ganger schedule` has printed."""
