@@ -14,7 +14,7 @@ from collections.abc import Iterator, Sequence
 import msgspec
 
 from ganger.domain.errors import CorruptLog
-from ganger.domain.events.envelope import canonical_json
+from ganger.domain.events.envelope import canonical_json, decode_json
 from ganger.domain.events.hash_chain import GENESIS, chained_hash
 from ganger.store.chain import LogHead, StoredEvent
 
@@ -55,7 +55,7 @@ class LogStart(msgspec.Struct, frozen=True):
     @property
     def state_format(self) -> int:
         """The format of the State, which may be large and is not decoded for this."""
-        return msgspec.json.decode(self.line, type=_StateFormat).format
+        return decode_json(self.line, _StateFormat).format
 
 
 class LogStartWithEvents(LogStart, frozen=True):
@@ -80,7 +80,7 @@ class LogStartWithEvents(LogStart, frozen=True):
 def parse_state_line(line: bytes) -> StateLine:
     """Decode `line`. Raises CorruptLog if it is not a StateLine in canonical form."""
     try:
-        state = msgspec.json.decode(line, type=StateLine)
+        state = decode_json(line, StateLine)
     except msgspec.DecodeError as error:
         raise CorruptLog(f"not a valid start line: {error}") from error
     if canonical_json(state) != line:

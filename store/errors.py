@@ -233,3 +233,7 @@ class BadArchive(StoreError):
         super().__init__(f"line {line}: {message}")
         self.line = line
         self.position = position
+
+
+class LineTooLong(BadArchive):
+    """A line of a file is beyond the limit."""

@@ -8,7 +8,7 @@ same hashes.
 
 from collections.abc import Iterable, Mapping
 from types import MappingProxyType
-from typing import Any
+from typing import Any, TypeVar
 
 import msgspec
 from msgspec import UNSET, UnsetType
@@ -19,6 +19,10 @@ IMPORT = "import"
 OBSERVER = "observer"
 """The actors of events, in this order: ganger's decisions, users' requests, recorded facts that are imported
 for ganger to decide on, and facts that are observed in a real cluster."""
+
+TOO_DEEP = "it is nested too deep"
+
+_Form = TypeVar("_Form")
 
 
 class Writers(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -135,7 +139,18 @@ def encode_line(draft: Draft, *, position: int, batch: int, at: int) -> bytes:
 
 def decode_line(line: bytes) -> Envelope:
     """Parse a line of the log. Raises msgspec.DecodeError or ValidationError if it is malformed."""
-    return _decode_envelope(line)
+    try:
+        return _decode_envelope(line)
+    except RecursionError as error:
+        raise msgspec.DecodeError(TOO_DEEP) from error
+
+
+def decode_json(line: bytes, form: type[_Form]) -> _Form:
+    """Parse another line of a log or a backup. Raises msgspec.DecodeError, also if it is nested too deep."""
+    try:
+        return msgspec.json.decode(line, type=form)
+    except RecursionError as error:
+        raise msgspec.DecodeError(TOO_DEEP) from error
 
 
 class Fact(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel", gc=False):

@@ -1,27 +1,16 @@
 """Converts text as editors and Windows save it to UTF-8. `>` in PowerShell writes UTF-16.
 
-Without a byte order mark, the zero bytes around the first character reveal the encoding, as in YAML 1.2
-(5.2).
+Without a byte order mark, the zero bytes around the first character reveal the encoding. A tar archive can
+begin with such bytes too, so look for an archive first. Code pages are not guessed.
 """
 
 import codecs
-import re
+import json
 from collections.abc import Callable
 from typing import Final
 
-SNIFF_BYTES: Final = 8
+SNIFF_BYTES: Final = 4
 """The number of leading bytes that determine a text's encoding."""
-
-_ENCODINGS: Final = (
-    (rb"\xef\xbb\xbf", "utf-8-sig"),
-    (rb"\xff\xfe\0\0|\0\0\xfe\xff", "utf-32"),
-    (rb"\xff\xfe|\xfe\xff", "utf-16"),
-    # A second character of zero is no text: a tar archive begins so if its first name is short.
-    (rb"[\t-~]\0\0\0(?!\0\0\0\0)", "utf-32-le"),
-    (rb"\0\0\0[\t-~](?!\0\0\0\0)", "utf-32-be"),
-    (rb"[\t-~]\0(?!\0\0)", "utf-16-le"),
-    (rb"\0[\t-~](?!\0\0)", "utf-16-be"),
-)
 
 _KEEP_INVALID: Final = "ganger-keep-invalid"
 
@@ -40,12 +29,12 @@ def converter_to_utf8(beginning: bytes) -> Callable[[bytes, bool], bytes] | None
 
     Returns None if no conversion is needed. The converter takes a chunk, and whether it is the last one.
     """
-    for pattern, encoding in _ENCODINGS:
-        if re.match(pattern, beginning):
-            errors = "surrogateescape" if encoding == "utf-8-sig" else _KEEP_INVALID
-            decoder = codecs.getincrementaldecoder(encoding)(errors)
-            return lambda piece, last: decoder.decode(piece, last).encode(errors="surrogateescape")
-    return None
+    encoding = json.detect_encoding(beginning)
+    if encoding == "utf-8":
+        return None
+    errors = "surrogateescape" if encoding == "utf-8-sig" else _KEEP_INVALID
+    decoder = codecs.getincrementaldecoder(encoding)(errors)
+    return lambda piece, last: decoder.decode(piece, last).encode(errors="surrogateescape")
 
 
 def _replace_undecodable_bytes(error: UnicodeError) -> tuple[str, int]:

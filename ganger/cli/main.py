@@ -238,11 +238,8 @@ def run(arguments: Sequence[str], program: str = "ganger") -> int:
         return _report_error_and_get_code(f"error: {error}")
     except OSError as error:
         return _report_error_and_get_code(f"error: {format_os_error(error)}")
-    except MemoryError as error:
-        error.__traceback__ = None  # its frames retain the memory that is needed to print the line
-        return _report_error_and_get_code(
-            "error: out of memory: the input is too large for this machine, container or ulimit"
-        )
+    except MemoryError:
+        pass  # reported below: this error and those before it retain the memory that printing needs
     except Exception as error:  # a bug: Python would exit with 1, which means "no"
         if "GANGER_TRACEBACK" in os.environ:
             raise
@@ -251,6 +248,9 @@ def run(arguments: Sequence[str], program: str = "ganger") -> int:
             f"error: a bug in ganger: {kind}: {error} (GANGER_TRACEBACK=1 shows where). If `why` fails for "
             f"a job, `{program} reproduce JOB --redact` prints a small file to attach to a bug report"
         )
+    return _report_error_and_get_code(
+        "error: out of memory: the input is too large for this machine, container or ulimit"
+    )
 
 
 def kubectl_plugin() -> None:

@@ -1,6 +1,5 @@
 """Exported logs: reading one from a file, a pipe or standard input, and importing one into a store."""
 
-import shutil
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext, suppress
@@ -25,32 +24,41 @@ def rereadable_path(file: Path, *, folders: bool = False, backups: bool = False)
     """Yield a path from which `file` can be read repeatedly; a pipe is first copied to a temporary file.
 
     Errors in the file's content become CannotDo with its name. A folder raises CannotDo unless `folders` is
-    set. That flag is for the inputs of `-f`, so it also limits a pipe to the maximum size of a dump; backups
-    have no limit. A backup raises WrongKindOfFile unless `backups` is set.
+    set. That flag is for the inputs of `-f`, which need not be logs or backups, even in a pipe.
+    A backup raises WrongKindOfFile unless `backups` is set.
     """
     from ganger.store.files.compression import reject_backup
 
     if file.is_dir() and not folders:
         raise CannotDo(f"{file} is a folder: give a file in it")
-    with add_file_name_to_errors(file), _copy_if_pipe(file, is_limited=folders) as path:
+    with add_file_name_to_errors(file), _copy_if_pipe(file, any_content=folders) as path:
         if not backups:
             reject_backup(path, file)
         yield path
 
 
 @contextmanager
-def _copy_if_pipe(file: Path, *, is_limited: bool) -> Iterator[Path]:
+def _copy_if_pipe(file: Path, *, any_content: bool) -> Iterator[Path]:
     if file != STDIO_PATH and (file.is_file() or file.is_dir() or not file.exists()):
         yield file
         return
     with NamedTemporaryFile() as copy:
         with nullcontext(sys.stdin.buffer) if file == STDIO_PATH else file.open("rb") as source:
-            if is_limited:
-                _copy_with_size_limit(source, copy, display_name_of(file))
-            else:
-                shutil.copyfileobj(source, copy)
+            is_long = copy.write(source.read(_CHUNK_BYTES)) == _CHUNK_BYTES
+            if is_long and not any_content:
+                copy.flush()
+                _require_log_or_backup(Path(copy.name), display_name_of(file))
+            _copy_with_size_limit(source, copy, display_name_of(file))
         copy.flush()
         yield Path(copy.name)
+
+
+def _require_log_or_backup(beginning: Path, name: str) -> None:
+    from ganger.store.files.archive import may_be_archive
+    from ganger.store.files.compression import first_line_of
+
+    if not may_be_archive(first_line_of(beginning)):
+        raise CannotDo(f"{name} is neither an exported log nor a backup")
 
 
 def _copy_with_size_limit(source: IO[bytes], copy: IO[bytes], name: str) -> None:
@@ -60,7 +68,8 @@ def _copy_with_size_limit(source: IO[bytes], copy: IO[bytes], name: str) -> None
         if copy.tell() + len(piece) > MOST_OF_DUMP:
             limit = f"{MOST_OF_DUMP >> 30} GiB, the limit for a pipe"
             raise CannotDo(
-                f"{name} is larger than {limit}: give a log as a file, and a cluster with --context"
+                f"{name} is larger than {limit}: give a log or a backup as a file, and a cluster with"
+                " --context"
             )
         copy.write(piece)
 

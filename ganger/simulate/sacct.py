@@ -9,7 +9,6 @@ for the suffixes of ReqMem.
 """
 
 import re
-import unicodedata
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
@@ -21,6 +20,7 @@ from typing import Final
 from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.wording import by_count, count_noun, first_few
 from ganger.interpreting.gpus.cards import CARD, Gpus, Share, card_share_of_mig_profile, ceil_to_cards
+from ganger.simulate.team_names import describe_namespaces, to_dns_label
 from ganger.simulate.trace_jobs import (
     GPU,
     MAX_DEADLINE_S,
@@ -147,6 +147,7 @@ _FREE_TEXT: Final = (
     "workdir",
 )
 _NO_VALUE: Final = frozenset(("Unknown", "None", "UNLIMITED", "Partition_Limit", "INVALID"))
+_MAX_POD_SETS: Final = 1000
 _CUT_MARK: Final = "+"
 """The last character of a value that is longer than its fixed column."""
 _ID: Final = re.compile(r"(\d+(?:_\d+|_\[[^\]]*\]?)?)(\+\d+)?(\..+)?")
@@ -192,11 +193,20 @@ def read_sacct(table: TraceTable, notes: list[str]) -> list[TraceJob]:
             )
     jobs: dict[str, TraceJob] = {}
     tally = GpuTally()
+    teams: dict[str, str] = {}
     for (number, _), runs in records.items():
         for count, row in enumerate(runs.values(), 1):
             name = f"job-{to_dns_label(number)}" + (f"-run-{count}" if count > 1 else "")
             job = _parse_job(name, row, latest, tally)
             jobs[name] = _merge_heterogeneous_component(jobs[name], job) if name in jobs else job
+            if job.cluster_queue:
+                teams[row.fields["account"]] = job.namespace
+            if len(jobs[name].other_pods) >= _MAX_POD_SETS:
+                raise row.field_error(
+                    _preferred_nonempty_column(row, "JobID"),
+                    f"has more than {_MAX_POD_SETS:,} sets of equal Pods, the limit for a job",
+                )
+    notes += (f"{table.path}: {each}" for each in describe_namespaces(teams.items()))
     notes += (f"{table.path}: {each}" for each in tally.gpu_count_caveats())
     if cut_accounts:
         notes.append(
@@ -382,11 +392,3 @@ def _merge_heterogeneous_component(job: TraceJob, component: TraceJob) -> TraceJ
         limit_s=job.limit_s and component.limit_s and max(job.limit_s, component.limit_s),
         other_pods=(*job.other_pods, *component.pod_counts_and_requests),
     )
-
-
-@lru_cache(maxsize=1024)
-def to_dns_label(text: str) -> str:
-    """`text` as the name of a namespace: `ML_Speech.2` becomes `ml-speech-2`, and `Équipe` `equipe`."""
-    parts = unicodedata.normalize("NFD", text.lower())
-    without_accents = "".join(each for each in parts if not unicodedata.combining(each))
-    return "-".join(re.findall("[a-z0-9]+", without_accents))[:63].rstrip("-")

@@ -3,6 +3,7 @@
 import csv
 import re
 import unicodedata
+from collections import Counter, deque
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
@@ -15,12 +16,17 @@ from typing import Final, TypeAlias
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.times import SECOND, parse_duration_nanos
 from ganger.store.errors import BadArchive
-from ganger.store.files.compression import open_archive, read_lines
+from ganger.store.files.compression import MAX_FILE_BYTES, open_archive, read_lines
 
 Seconds: TypeAlias = int | Fraction
 
 _MAX_NUMBER: Final = 10**10
 _MAX_LINE_BYTES: Final = 1 << 20
+MAX_LINES: Final = 1 << 20
+MAX_COLUMNS: Final = 1 << 14
+"""The size of a sheet in Excel, which may save empty rows and columns up to its end."""
+MAX_FIELDS: Final = 100_000_000
+"""Lines times columns."""
 _SEPARATORS: Final = ",;\t|"
 _SPACES: Final = " "
 _RULER: Final = re.compile(r"\s*-+( +-+)+\s*")
@@ -29,7 +35,12 @@ _NUMBER: Final = re.compile(r"-?\d{1,20}(?:[.,]\d{1,20})?(?:[eE][-+]?\d\d?)?")
 """Spreadsheets and R also write `8.0`, `8,00` and `1e+05`."""
 _THOUSANDS: Final = re.compile(r"-?[1-9]\d{0,2}[.,]\d{3}")
 _CLOCK: Final = re.compile(r"(?:(\d{1,5})(?:-| days?,? ))?(\d{1,6}):([0-5]\d):([0-5]\d(?:\.\d{1,9})?)")
-_DATE: Final = re.compile(r"\d{4}[-/]\d\d[-/]\d\d")
+_YEAR_FIRST: Final = re.compile(
+    r"(?P<year>\d{4})(?P<mark>[-/.]) ?(?P<month>\d\d?)(?P=mark) ?(?P<day>\d\d?)\.?"
+)
+_DAY_FIRST: Final = re.compile(r"(?P<day>\d\d?)\. ?(?P<month>\d\d?)\. ?(?P<year>\d{4})\.?")
+"""Only with dots: `01/03/2026` is in January or in March, depending on the country."""
+_HOUR: Final = re.compile(r"\A,?[ T]+(\d\d?)[:.](\d\d)(?:[:.](\d\d))?")
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 DAY_S: Final = 86_400
 _DAY_OF_EPOCH: Final = 25_569
@@ -97,21 +108,31 @@ class TraceRow:
         return not value.isdecimal() and bool((_parse_number(value) or 0) % 1)
 
     def is_date(self, column: str) -> bool:
-        return _DATE.match(self.fields.get(column, "")) is not None
+        return _match_date(self.fields.get(column, "")) is not None
 
     def parse_time(self, column: str) -> Seconds | None:
         """A number of seconds, or a date as the seconds since 1970. A date without a zone is in UTC."""
         example = "a date such as 2026-03-01T08:00:00"
-        if not self.is_date(column):
+        if (date := _match_date(self.fields.get(column, ""))) is None:
             return self.parse_seconds(column, example)
         try:
-            at = datetime.fromisoformat(self.fields[column].replace("/", "-").replace(" UTC", "Z"))
+            at = datetime.fromisoformat(_in_iso_format(date))
         except ValueError:
             raise self.field_error(column, f"must be {example}") from None
         micros = (at.replace(tzinfo=at.tzinfo or UTC) - _EPOCH) // timedelta(microseconds=1)
         if not 0 <= micros <= _MAX_NUMBER * SECOND:
             raise self.field_error(column, f"must be {example}, from 1970 to 2285")
         return Fraction(micros, SECOND) if micros % SECOND else micros // SECOND
+
+
+def _match_date(text: str) -> re.Match[str] | None:
+    return _YEAR_FIRST.match(text) or _DAY_FIRST.match(text)
+
+
+def _in_iso_format(date: re.Match[str]) -> str:
+    """Rewrite a field that begins with `date`: `1.3.2026 8:00` becomes `2026-03-01T08:00:00`."""
+    time = _HOUR.sub(lambda at: f"T{at[1]:0>2}:{at[2]}:{at[3] or '00'}", date.string[date.end() :])
+    return f"{date['year']}-{date['month']:0>2}-{date['day']:0>2}{time.replace(' UTC', 'Z')}"
 
 
 def may_be_spreadsheet_date(number: Seconds) -> bool:
@@ -142,8 +163,16 @@ class TraceTable:
         self.first_lines = list(islice(lines, _MAX_TITLE_LINES + 2))
         numbered = list(enumerate(self.first_lines[: _MAX_TITLE_LINES + 1] or [""], 1))
         headers = chain(
-            ((number, each, line.split(each)) for number, line in numbered for each in _SEPARATORS),
-            ((number, _SPACES, line.split()) for number, line in numbered if "," not in line),
+            (
+                (number, each, line.split(each, MAX_COLUMNS))
+                for number, line in numbered
+                for each in _SEPARATORS
+            ),
+            (
+                (number, _SPACES, line.split(None, MAX_COLUMNS))
+                for number, line in numbered
+                if "," not in line
+            ),
         )
         self.header_line, self.separator, _ = max(
             headers,
@@ -158,10 +187,23 @@ class TraceTable:
         rest = self.first_lines[self.header_line - 1 :]
         ruler = rest[1] if self.separator == _SPACES and rest[1:] and _RULER.fullmatch(rest[1]) else ""
         self._spans = [each.span() for each in re.finditer("-+", ruler)]
-        self._lines = enumerate(chain(rest, lines), self.header_line)
+        self.written: list[str] = []
+        self._lines = enumerate(chain(rest, self._read_ahead(lines)), self.header_line)
         _, header = next(self.read_cells(), (0, []))
+        if len(header) > MAX_COLUMNS:
+            raise BadTrace(f"{path}: has more than {MAX_COLUMNS:,} columns, the limit for a trace")
         self.written = [_join_words_with_underscores(cell) for cell in header]
         self.names = [_normalize_column_name(cell) for cell in self.written]
+
+    def _read_ahead(self, lines: Iterator[str]) -> Iterator[str]:
+        """Yield `lines` after all were read, so that a file beyond a limit is refused before it is parsed."""
+        waiting = deque(lines)
+        if (len(self.first_lines) + len(waiting)) * len(self.written) > MAX_FIELDS:
+            raise BadTrace(
+                f"{self.path}: has more than {MAX_FIELDS:,} fields, the limit for a trace: leave out columns"
+            )
+        while waiting:
+            yield waiting.popleft()
 
     @property
     def has_fixed_columns(self) -> bool:
@@ -223,7 +265,7 @@ class TraceTable:
         names, place = self.names, f"{self.path}, line {self.header_line}"
         if missing := [column for column in needed if column not in names]:
             raise BadTrace(f"{place}: missing column {', '.join(missing)}")
-        if twice := sorted({name for name in names if name and names.count(name) > 1}):
+        if twice := sorted(name for name, count in Counter(names).items() if name and count > 1):
             raise BadTrace(f"{place}: column {', '.join(twice)} is there twice")
         last_needed = max(map(names.index, needed))
         for line, cells in self.read_cells():
@@ -251,10 +293,17 @@ def _normalize_column_name(written: str) -> str:
 
 
 def _read_lines(path: Path) -> Iterator[str]:
+    size = 0
     try:
         with open_archive(path, "r") as file:
-            for part in read_lines(file, most=_MAX_LINE_BYTES):
-                yield from (line.decode() for line in part.splitlines(keepends=True))
+            for number, line in enumerate(read_lines(file, most=_MAX_LINE_BYTES), 1):
+                size += len(line)
+                if number > MAX_LINES or size > MAX_FILE_BYTES:
+                    limit = f"{MAX_LINES:,} lines" if number > MAX_LINES else f"{MAX_FILE_BYTES >> 20} MiB"
+                    raise BadTrace(
+                        f"{path}: has more than {limit}, the limit for a trace: give a shorter period"
+                    )
+                yield line.decode()
     except BadArchive as error:
         raise BadTrace(f"{path}: {error}") from error
     except UnicodeDecodeError as error:

@@ -15,9 +15,9 @@ from typing import Any, Final
 from ganger.domain.kube.resources import CPU, MEMORY, parse_amounts, to_quantity
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import by_count, count_noun
-from ganger.interpreting.admission.names import dns_label_errors
 from ganger.interpreting.admission.priority import HIGHEST_USER_DEFINABLE
 from ganger.simulate import sacct
+from ganger.simulate.team_names import describe_namespaces, namespace_of_team, queue_of_team
 from ganger.simulate.trace_jobs import (
     GPU,
     GPU_MODEL,
@@ -165,6 +165,8 @@ def _parse_nodes(table: TraceTable, notes: list[str]) -> dict[str, tuple[dict[st
             raise row.field_error("name", f"is in line {lines[name]} already")
         own = {column: value for column, value in row.fields.items() if value}
         labels = {f"ganger.dev/{column}": own[column] for column in own if column not in _OWN_NODE_COLUMNS}
+        if "queue" in own:
+            labels[QUEUE] = queue_of_team(own["queue"])
         if "gpu_model" in own:
             labels[GPU_MODEL] = own["gpu_model"]
         nodes[name] = (
@@ -191,7 +193,7 @@ def _parse_jobs(
     jobs: list[TraceJob] = []
     has_dates, all_s, fractions = False, 0.0, 0
     fractional: TraceRow | None = None
-    teams: dict[str, set[str]] = {}
+    teams: dict[str, str] = {}
     for row in table.rows(_JOB_COLUMNS):
         # A job can be called "sum", too. But it has a time, and does not run as long as all others together.
         if _is_totals_row(row, "job") and (
@@ -201,7 +203,7 @@ def _parse_jobs(
             notes.append(f"{row.file_and_line}: a row of totals is left out")
             continue
         jobs.append(_parse_job(row, divided=divided, has_models=has_models))
-        teams.setdefault(jobs[-1].namespace, set()).add(row.fields.get("namespace") or NAMESPACE)
+        teams[row.fields.get("namespace") or NAMESPACE] = jobs[-1].namespace
         all_s += jobs[-1].duration_s or 0
         fractions += row.has_fraction("gpu")
         fractional = fractional or (row if row.has_fraction("duration_s") else None)
@@ -211,11 +213,7 @@ def _parse_jobs(
             raise row.field_error(
                 "submit_s", f"must be {'a date' if has_dates else 'seconds'}, as in the rows above"
             )
-    notes += (
-        f"{table.path}: {', '.join(map(repr, sorted(names)))} count as one namespace, {namespace}"
-        for namespace, names in teams.items()
-        if len(names) > 1
-    )
+    notes += (f"{table.path}: {each}" for each in describe_namespaces(teams.items()))
     unknown = sum(job.wait_s is None and job.duration_s is not None for job in jobs)
     if unknown and any(job.wait_s is not None for job in jobs):
         notes.append(
@@ -255,14 +253,14 @@ def _parse_job(row: TraceRow, *, divided: bool, has_models: bool) -> TraceJob:
     name, submit_s = row.required_text("job"), row.parse_time("submit_s")
     if submit_s is None:
         raise row.field_error("submit_s", "must not be empty")
-    namespace = row.fields.get("namespace") or NAMESPACE
-    if dns_label_errors(namespace) and not (namespace := sacct.to_dns_label(namespace)):
-        raise row.field_error("namespace", "must have a letter from a to z, or a digit")
+    if not (namespace := namespace_of_team(row.fields.get("namespace") or NAMESPACE)):
+        raise row.field_error("namespace", "must have a letter or a digit")
     limit_s = row.parse_seconds("limit_s")
     if limit_s is not None and not 0 < limit_s <= MAX_DEADLINE_S:
         raise row.field_error("limit_s", f"must be a whole number from 1 to {MAX_DEADLINE_S}")
     pods = row.parse_int("pods", least=1, most=MAX_PODS_PER_JOB) or 1
-    models, queue = has_models and row.fields.get("gpu_model"), row.fields.get("queue") or None
+    models = has_models and row.fields.get("gpu_model")
+    queue = queue_of_team(row.fields.get("queue", "")) or None
     return TraceJob(
         name=name,
         submit_s=submit_s,

@@ -15,8 +15,9 @@ from typing import BinaryIO, Final
 import msgspec
 
 from ganger.domain.errors import CorruptLog
-from ganger.domain.events.envelope import Envelope, canonical_json, decode_line
+from ganger.domain.events.envelope import TOO_DEEP, Envelope, canonical_json, decode_json, decode_line
 from ganger.domain.events.hash_chain import GENESIS, chained_hash
+from ganger.domain.kube.json_structure import is_nested_deeper
 from ganger.store.beginnings import LogStart, LogStartWithEvents, parse_state_line
 from ganger.store.chain import EMPTY_HEAD, ChainChecker, LogHead, StoredEvent
 from ganger.store.errors import BadArchive, StoreError
@@ -30,6 +31,8 @@ WINDOW_VERSION: Final = 2
 """The format version of a log that begins at a state, or that is redacted."""
 PROGRESS_INTERVAL: Final = 2000
 """Events between two reports of progress."""
+MAX_DEPTH: Final = 500
+"""Levels of nesting in a line. How deep a parser gets depends on its caller, so all must have room left."""
 
 _GZIP: Final = b"\x1f\x8b"
 _FORMAT_MARKERS: Final = (FORMAT.encode(), b'{"chainHash"', b'"format":"ganger-')
@@ -237,8 +240,8 @@ def _number_lines(source: Iterable[bytes]) -> Iterator[tuple[int, bytes]]:
 
 def _is_json(text: bytes) -> bool:
     try:
-        msgspec.json.decode(text, type=msgspec.Raw)
-    except (msgspec.DecodeError, RecursionError):
+        decode_json(text, msgspec.Raw)
+    except msgspec.DecodeError:
         return False
     return True
 
@@ -313,7 +316,7 @@ def parse_header(line: bytes) -> ArchiveHeader:
     if line.startswith(_GZIP):
         raise BadArchive("this is compressed with gzip, not zstd: decompress it first", line=1)
     try:
-        claim = msgspec.json.decode(line, type=FormatHeader)
+        claim = decode_json(line, FormatHeader)
     except msgspec.DecodeError as error:
         raise BadArchive(f"this is not a {FORMAT} file: {error}", line=1) from error
     if claim.format != FORMAT:
@@ -325,7 +328,7 @@ def parse_header(line: bytes) -> ArchiveHeader:
             line=1,
         )
     try:
-        header = msgspec.json.decode(line, type=ArchiveHeader)
+        header = decode_json(line, ArchiveHeader)
         if canonical_json(header) != line.rstrip(_JSON_SPACE):
             raise ValueError("it is not in canonical form")
         _parse_hash(header.chain_hash)
@@ -383,6 +386,8 @@ def _parse_events(
 
 
 def _split_line_and_hash(raw: bytes, middle: bytes, number: int, position: int | None) -> tuple[bytes, bytes]:
+    if is_nested_deeper(raw, MAX_DEPTH):
+        raise BadArchive(f"{TOO_DEEP}: the limit is {MAX_DEPTH} levels", line=number, position=position)
     digest = raw[len(_PREFIX) : _EVENT_OFFSET - len(middle)]
     if raw[:_EVENT_OFFSET] == _PREFIX + digest + middle and raw.endswith(b"}\n"):
         with contextlib.suppress(ValueError):

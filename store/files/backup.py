@@ -17,6 +17,7 @@ was at one moment. Snapshots are left out, since they can be computed from the l
 """
 
 import hashlib
+import io
 from collections import deque
 from collections.abc import Callable, Iterator
 from dataclasses import replace
@@ -28,7 +29,7 @@ from sqlalchemy import ColumnElement, Connection, func, insert, select, update
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.events import VERSIONS
-from ganger.domain.events.envelope import canonical_json
+from ganger.domain.events.envelope import TOO_DEEP, canonical_json, decode_json
 from ganger.domain.state.snapshots.codec import FORMAT as STATE_FORMAT
 from ganger.store.beginning_rows import ForkOrigin, read_fork_origin
 from ganger.store.beginnings import LogStartWithEvents
@@ -37,7 +38,7 @@ from ganger.store.chain import LogHead
 from ganger.store.damage import remember_damage
 from ganger.store.damage_marks import Damage, join_adjacent, read_mark, write_removed_damage
 from ganger.store.engine import Store
-from ganger.store.errors import BadArchive, BadBackup, StoreNotEmpty
+from ganger.store.errors import BadArchive, BadBackup, LineTooLong, StoreNotEmpty
 from ganger.store.files.archive import FORMAT as LOG_FORMAT
 from ganger.store.files.archive import (
     Archive,
@@ -47,8 +48,14 @@ from ganger.store.files.archive import (
     parse_header,
     read_archive,
 )
-from ganger.store.files.compression import open_decompressed, read_lines
-from ganger.store.files.importing import CHUNK, import_in_transaction
+from ganger.store.files.compression import (
+    MAX_EXPANSION,
+    MAX_LINE_BYTES,
+    MIN_COUNTED_BYTES,
+    open_decompressed,
+    read_lines,
+)
+from ganger.store.files.importing import CHUNK, import_in_transaction, split_into_chunks
 from ganger.store.leases import is_settled, mark_as_settled
 from ganger.store.log import EventLog
 from ganger.store.releases import (
@@ -72,8 +79,11 @@ GUARDED_VERSION: Final = 2
 _REMEMBERS_DAMAGE: Final = Release(0, 6, 0)
 """An earlier release would restore a backup without its `removed_damage`."""
 
-MAX_LINE_BYTES: Final = 1 << 30
+MAX_STORED_LINE_BYTES: Final = 1 << 30
 """No database stores a longer line."""
+
+MAX_LINE_EXPANSION: Final = 20
+"""A line beyond MAX_LINE_BYTES, such as a huge cluster's state, may have so many times the file's size."""
 
 RESTORE_EPOCH_OFFSET: Final = 1_000
 """Added to the epoch of each lease on restore. So a worker from before the restore cannot write, unless it
@@ -166,6 +176,7 @@ class _ChecksumLine(msgspec.Struct, frozen=True, kw_only=True):
 
 
 _NO_BACKUP: Final = "this is not a ganger backup, or its beginning is missing"
+_IF_TRUSTED: Final = "if you trust the backup, decompress it first with `zstd -d`"
 _ClusterHandler = Callable[
     [_ClusterHeader, Archive, Iterator[_IdempotencyKeyLine], PositionCallback | None], None
 ]
@@ -439,10 +450,18 @@ def _read_idempotency_keys(store: Store, stream: _StreamHead) -> Iterator[_Idemp
 
 
 class _BackupReader:
-    """Iterates over the lines of a backup, with their line ends, and hashes them as it goes."""
+    """Iterates over the lines of a backup, with their line ends, and hashes them as it goes.
+
+    Events may expand without limit, since a store with many equal Pods must be restored, too. A forged event
+    needs a hash of its own, which does not compress. `file` must be seekable.
+    """
 
     def __init__(self, file: BinaryIO) -> None:
-        self._lines = read_lines(open_decompressed(file, growth=None), most=MAX_LINE_BYTES)
+        size = file.seek(0, io.SEEK_END)
+        file.seek(0)
+        longest = min(max(MAX_LINE_BYTES, MAX_LINE_EXPANSION * size), MAX_STORED_LINE_BYTES)
+        self._lines = read_lines(open_decompressed(file, growth=None), most=longest)
+        self._bytes_left = MAX_EXPANSION * max(size, MIN_COUNTED_BYTES)
         self._hash = hashlib.sha256()
         self._read = 0
 
@@ -451,7 +470,10 @@ class _BackupReader:
 
     def __next__(self) -> bytes:
         """Return the next line. Raises BadBackup at the end of the file, never StopIteration."""
-        line = next(self._lines, b"")
+        try:
+            line = next(self._lines, b"")
+        except LineTooLong as error:
+            raise BadBackup(f"{error}; {_IF_TRUSTED}") from error
         if not line.endswith(b"\n"):
             raise BadBackup(f"this backup is cut off after line {self._read}" if self._read else _NO_BACKUP)
         self._read += 1
@@ -461,8 +483,14 @@ class _BackupReader:
     def decode_next_line(self, form: type[Line]) -> Line:
         """Decode the next line as the given struct type. Raises BadBackup if that fails."""
         line = next(self)
+        self._bytes_left -= len(line)
+        if self._bytes_left < 0:
+            raise BadBackup(
+                f"line {self._read}: apart from events, the content is more than {MAX_EXPANSION:,} times"
+                f" larger than the file, the limit; {_IF_TRUSTED}"
+            )
         try:
-            return msgspec.json.decode(line, type=form)
+            return decode_json(line, form)
         except msgspec.DecodeError as error:
             raise BadBackup(f"this backup is damaged: line {self._read}: {error}") from error
 
@@ -517,14 +545,14 @@ def _refuse_unknown_contents(cluster: str, archive: Archive) -> Archive:
 
 def _parse_header(line: bytes) -> _Header:
     try:
-        claim = msgspec.json.decode(line, type=_Claim)
+        claim = decode_json(line, _Claim)
         oldest = Release.parse(claim.oldest_release)
         if oldest > THIS_RELEASE:
             raise BadBackup(f"this backup needs ganger {oldest} or newer: upgrade ganger")
         if (claim.format, claim.version) == (FORMAT, _format_version(oldest)):
-            return msgspec.json.decode(line, type=_Header)
+            return decode_json(line, _Header)
     except (msgspec.DecodeError, ValueError) as error:
-        raise BadBackup(_NO_BACKUP) from error
+        raise BadBackup(f"{_NO_BACKUP}: {error}" if str(error) == TOO_DEEP else _NO_BACKUP) from error
     if claim.format == LOG_FORMAT:
         raise BadBackup("this is the log of one cluster, not a backup: use `ganger log import`")
     if claim.format != FORMAT:
@@ -547,6 +575,6 @@ def _write_recorder_pages(connection: Connection, stream_id: int, pages: list[_R
 def _write_idempotency_keys(
     connection: Connection, stream_id: int, keys: Iterator[_IdempotencyKeyLine]
 ) -> None:
-    while page := list(islice(keys, CHUNK)):
+    for page in split_into_chunks(keys, lambda each: len(each.key) + len(each.digest)):
         rows = [{"stream_id": stream_id, **msgspec.structs.asdict(key)} for key in page]
         connection.execute(insert(idempotency), rows)

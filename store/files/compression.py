@@ -1,7 +1,7 @@
 """Reads files from elsewhere, compressed or not, with a limit on memory.
 
 A few kilobytes can expand to gigabytes, and a line can be endless. So there are limits for everything that
-can grow: the window of the compression, the size of the content, and the length of a line.
+can grow: the window of the compression, the size of the content, the length of a line, and blank lines.
 """
 
 import gzip
@@ -18,7 +18,7 @@ from typing import BinaryIO, Final, Literal, Protocol, cast
 import zstandard
 
 from ganger.domain.kube.encodings import SNIFF_BYTES, converter_to_utf8
-from ganger.store.errors import BadArchive, TooLarge, WrongKindOfFile
+from ganger.store.errors import BadArchive, LineTooLong, TooLarge, WrongKindOfFile
 
 MAX_WINDOW_BYTES: Final = 128 << 20
 """The largest window of the decompressor in bytes, which is also zstd's own default."""
@@ -39,6 +39,10 @@ MAX_LINE_BYTES: Final = 64 << 20
 """Bytes of a line. The longest line of a log is the state of a cluster: that of 400,000 Pods has this
 size."""
 
+MAX_BLANK_LINES: Final = 100_000
+BLANK_LINES_PER_LINE: Final = 10
+"""Each line with content allows so many further blank lines."""
+
 MAX_FILE_BYTES: Final = 256 << 20
 """Bytes of a file that is read into memory, such as the output of `kubectl get -o json` for 30,000 Pods."""
 
@@ -53,9 +57,9 @@ _GZIP: Final = b"\x1f\x8b"
 
 
 def open_archive(path: Path, mode: Literal["r", "w"]) -> BinaryIO:
-    """Open a log file: decompressed as UTF-8 for reading; zstd-compressed for writing if named `.zst`."""
+    """Open a log file: as plain text for reading; zstd-compressed for writing if it is named `.zst`."""
     if mode == "r":
-        return as_utf8_stream(open_decompressed(path.open("rb")))
+        return as_plain_text(open_decompressed(path.open("rb")))
     file = path.open("wb")
     return open_zstd_writer(file) if path.suffix == ".zst" else file
 
@@ -125,35 +129,23 @@ def open_decompressed(
     return io.BufferedReader(_DecompressingReader(buffered, reader, growth, when_large), _BUFFER)
 
 
-def as_utf8_stream(file: BinaryIO) -> BinaryIO:
-    """Wrap `file` to convert its content to UTF-8 while it is read. Closing the result closes `file`.
-
-    The result has `peek`. It cannot seek, unless `file` can and needs no conversion.
-    """
-    if isinstance(file, io.BufferedReader) and file.seekable():
-        beginning = file.read(SNIFF_BYTES)
-        file.seek(-len(beginning), io.SEEK_CUR)
-        if converter_to_utf8(beginning) is None:
-            return file
-    return io.BufferedReader(_PieceReader(file, _utf8_chunks(file)), _BUFFER)
+def as_plain_text(file: BinaryIO) -> BinaryIO:
+    """Wrap `file` to read it as UTF-8, with LF in place of CR and CRLF. Closing the result closes `file`."""
+    return io.BufferedReader(_PieceReader(file, _with_line_feeds(_utf8_chunks(file))), _BUFFER)
 
 
 def read_lines(file: BinaryIO, *, most: int = MAX_LINE_BYTES) -> Iterator[bytes]:
-    """Yield a file's lines with their line ends. Raises BadArchive if a line exceeds the byte limit."""
-    return _limit_line_length(iter(partial(file.readline, most + 1), b""), most)
-
-
-def read_universal_lines(file: BinaryIO, *, most: int = MAX_LINE_BYTES) -> Iterator[bytes]:
-    """Yield the lines of `file`, with CR and CRLF changed to LF, then close it. Raises BadArchive."""
-    with io.TextIOWrapper(file, encoding="latin-1") as text:  # this encoding preserves each byte
-        lines = iter(partial(text.readline, most + 1), "")
-        yield from _limit_line_length((line.encode("latin-1") for line in lines), most)
-
-
-def _limit_line_length(lines: Iterator[bytes], most: int) -> Iterator[bytes]:
-    for number, line in enumerate(lines, 1):
+    """Yield a file's lines with their line ends. Raises BadArchive for a long line or many blank ones."""
+    blank = 0
+    for number, line in enumerate(iter(partial(file.readline, most + 1), b""), 1):
         if len(line) > most:
-            raise BadArchive(f"the line is longer than {most >> 20} MiB, the limit for a line", line=number)
+            raise LineTooLong(f"the line is longer than {most >> 20} MiB, the limit for a line", line=number)
+        if line.isspace():
+            blank += 1
+            if blank > MAX_BLANK_LINES + BLANK_LINES_PER_LINE * (number - blank):
+                raise BadArchive(
+                    f"more than {MAX_BLANK_LINES:,} lines are blank, the limit: remove them", line=number
+                )
         yield line
 
 
@@ -273,6 +265,14 @@ def _utf8_chunks(file: BinaryIO) -> Iterator[bytes]:
     for piece in iter(read, b""):
         yield convert(piece, False)
     yield convert(b"", True)
+
+
+def _with_line_feeds(pieces: Iterator[bytes]) -> Iterator[bytes]:
+    is_after_cr = False
+    for piece in filter(None, pieces):
+        rest = piece.removeprefix(b"\n") if is_after_cr else piece
+        is_after_cr = piece.endswith(b"\r")
+        yield rest.replace(b"\r\n", b"\n").replace(b"\r", b"\n") if b"\r" in rest else rest
 
 
 class _CountingReader:

@@ -1,8 +1,7 @@
 """Imports a `ganger-log` file into a stream without events."""
 
-from collections.abc import Iterable, Iterator
-from itertools import islice
-from typing import Final
+from collections.abc import Callable, Iterable, Iterator
+from typing import Final, TypeVar
 
 from sqlalchemy import Connection
 
@@ -19,8 +18,13 @@ from ganger.store.verify import Progress
 CHUNK: Final = 2000
 """Events that are written at once, and between two reports of progress."""
 
+CHUNK_BYTES: Final = 16 << 20
+"""A chunk ends early when it has this size."""
+
 MAX_CACHED_IDS: Final = 1 << 18
 """The most object ids that an import caches. Beyond that, all are dropped and looked up again."""
+
+_Item = TypeVar("_Item")
 
 
 def import_log(
@@ -66,18 +70,32 @@ def import_in_transaction(
     writing = _EventImporter(store, connection, stream, row)
     if archive.start is not None:
         write_log_start(connection, row.id, archive.start, bytes.fromhex(archive.header.start_hash))
-        for chunk in _split_into_chunks(archive.carried):
+        for chunk in split_into_chunks(archive.carried, _size_of_event):
             writing.write(chunk)
         writing.write((), begin=archive.start.head)
-    for chunk in _split_into_chunks(archive.contents):
+    for chunk in split_into_chunks(archive.contents, _size_of_event):
         writing.write(chunk)
         if progress is not None:
             progress(writing.row.position)
     return writing.row
 
 
-def _split_into_chunks(contents: Iterator[EventWithEnvelope]) -> Iterator[list[EventWithEnvelope]]:
-    return iter(lambda: list(islice(contents, CHUNK)), [])
+def split_into_chunks(items: Iterable[_Item], size_of: Callable[[_Item], int]) -> Iterator[list[_Item]]:
+    chunk: list[_Item] = []
+    size = 0
+    for item in items:
+        chunk.append(item)
+        size += size_of(item)
+        if len(chunk) == CHUNK or size >= CHUNK_BYTES:
+            yield chunk
+            chunk, size = [], 0
+    if chunk:
+        yield chunk
+
+
+def _size_of_event(item: EventWithEnvelope) -> int:
+    event, _ = item
+    return len(event.line)
 
 
 class _EventImporter:

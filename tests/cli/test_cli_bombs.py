@@ -131,3 +131,29 @@ def test_oversized_or_deeply_nested_manifests_are_rejected_in_bounded_memory(
     with (tmp_path / "bomb").open("wb") as file:
         file.writelines(pieces)
     assert text in refusal(tmp_path, *command, "bomb")
+
+
+BACKUP = b'{"clusters":1,"events":0,"format":"ganger-backup","version":1}\n'
+EMPTY_LOG = (
+    b'{"chainHash":"%b","firstPosition":1,"format":"ganger-log","headHash":"%b","lastPosition":0,'
+    b'"stream":"a","version":1}\n' % (b"0" * 64, b"0" * 64)
+)
+LONG_KEY = b'{"digest":"","first":1,"key":"%b","last":1}\n' % (b"a" * MIB)
+
+
+@pytest.mark.parametrize(
+    ("pieces", "text"),
+    [
+        pytest.param([BACKUP, *[b"a" * MIB] * 1100], "line 2: the line is longer than 64 MiB", id="line"),
+        pytest.param(
+            [BACKUP, b'{"epoch":0,"keys":999,"name":"a","origin":null}\n', EMPTY_LOG, *[LONG_KEY] * 999],
+            "more than 1,000 times larger than the file",
+            id="keys",
+        ),
+    ],
+)
+def test_zstd_bomb_backup_is_rejected_within_bounded_memory(tmp_path, pieces, text):
+    write_zstd(tmp_path / "bomb", pieces)
+    told = refusal(tmp_path, "db", "restore", "bomb")
+    assert text in told
+    assert "decompress it first" in told

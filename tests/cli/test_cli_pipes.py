@@ -76,11 +76,20 @@ def test_replay_reads_a_log_from_a_named_pipe(tmp_path: Path, large_log: bytes) 
     assert b"The replay checked 12 events" in out
 
 
-@pytest.mark.parametrize("words", ["why job/train -f -", "log import -"])
+@pytest.mark.parametrize(
+    "words", ["why job/train -f -", "log import -", "replay -", "log verify -", "db restore -"]
+)
 def test_oversized_stdin_is_rejected_without_reading_it_all(
     ganger: Ganger, monkeypatch: pytest.MonkeyPatch, words: str
 ) -> None:
     monkeypatch.setattr("ganger.sources.saved.limits.MOST_OF_DUMP", PIPE)
-    said = ganger.error(*words.split(), stdin="x" * 8 * PIPE)
+    said = ganger.error(*words.split(), stdin='{"format":"ganger-log"}\n' + "x" * 8 * PIPE)
     assert said.startswith("error: standard input is larger than 0 GiB, the limit for a pipe: ")
     assert sys.stdin.buffer.tell() <= 2 * PIPE
+
+
+@pytest.mark.parametrize("words", ["replay -", "db restore -"])
+def test_pipe_without_a_log_or_backup_is_refused_at_its_beginning(ganger: Ganger, words: str) -> None:
+    said = ganger.error(*words.split(), stdin="x" * 8 * PIPE)
+    assert said.startswith("error: standard input is neither an exported log nor a backup")
+    assert sys.stdin.buffer.tell() <= PIPE

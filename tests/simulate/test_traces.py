@@ -2,6 +2,7 @@
 
 import re
 import unicodedata
+from datetime import datetime
 from pathlib import Path
 
 import pytest
@@ -148,7 +149,7 @@ def test_jobs_come_in_the_order_of_submission_then_name(tmp_path: Path) -> None:
         ),
         pytest.param(
             {"jobs": f"{JOBS},namespace", "job": "a,0,1,1,1,,,,,,???"},
-            "line 2: namespace: '???': must have a letter from a to z, or a digit",
+            "line 2: namespace: '???': must have a letter or a digit",
             id="no namespace",
         ),
         pytest.param({"job": "a,0"}, "line 2: has 2 fields, the header has 10", id="a short line"),
@@ -242,3 +243,118 @@ def test_team_names_become_namespaces_and_a_note_names_those_that_merge(tmp_path
     assert trace.notes == (
         f"{tmp_path}/jobs.csv: 'ML Speech', 'ml_speech' count as one namespace, ml-speech",
     )
+
+
+TEAMS = (
+    "语音",
+    "視覚",
+    "Зрение",
+    "ML 语音",
+    "ML 視覚",
+    "かき",
+    "がき",
+    "भाषा",
+    "भाष",
+    "🚀",
+    "Я" * 99,
+    "a" * 70 + "я",
+)
+
+
+@pytest.mark.parametrize(
+    ("header", "row"),
+    [
+        pytest.param("job,submit_s,duration_s,gpu,namespace", "j{0},{0},1,1,{1}", id="table"),
+        pytest.param(
+            "JobID|Account|Submit|Start|Elapsed|AllocTRES",
+            "{0}|{1}|2026-03-01T08:00:00|2026-03-01T08:00:00|00:01:00|cpu=1,gres/gpu=1,node=1",
+            id="sacct",
+        ),
+    ],
+)
+def test_teams_in_any_script_get_namespaces_of_their_own(tmp_path: Path, header: str, row: str) -> None:
+    rows = (row.format(*each) for each in enumerate(TEAMS, 10))
+    (tmp_path / "jobs").write_text("\n".join((header, *rows)), encoding="utf-8")
+    trace = read_trace(tmp_path / "jobs")
+    assert len({job.namespace for job in trace.jobs}) == len(TEAMS)
+    outcomes = MemoryCluster().apply([each for job in trace.jobs for each in job.manifests()])
+    assert {outcome.change for outcome in outcomes} == {"created"}
+    assert trace.notes == tuple(
+        f"{tmp_path}/jobs: {team!r} becomes the namespace {job.namespace}"
+        for team, job in zip(TEAMS, trace.jobs, strict=True)
+    )
+
+
+def test_queue_in_another_script_selects_its_nodes(tmp_path: Path) -> None:
+    nodes = "n1,1000,1024,8,,,语音\nn2,1000,1024,8,,,視覚"
+    trace = read_trace(write_trace(tmp_path, f"{NODES},queue", node=nodes, job="a,0,1,1,1,,,1,,視覚"))
+    (pod,) = trace.jobs[0].manifests()
+    assert {each.change for each in MemoryCluster().apply([*trace.nodes, pod])} == {"created"}
+    selected = [
+        pod["spec"]["nodeSelector"].items() <= each["metadata"]["labels"].items() for each in trace.nodes
+    ]
+    assert selected == [False, True]
+
+
+def test_case_and_spaces_do_not_split_a_team_in_another_script(tmp_path: Path) -> None:
+    rows = "a,0,1,1,1,,,,,,Зрение 2\nb,0,1,1,1,,,,,,ЗРЕНИЕ  2"
+    first, second = read_trace(write_trace(tmp_path, jobs=f"{JOBS},namespace", job=rows)).jobs
+    assert first.namespace == second.namespace
+
+
+@pytest.mark.parametrize(
+    ("written", "meant"),
+    [
+        ("13.03.2026", "2026-03-13T00:00Z"),
+        ("01.03.2026 08:00", "2026-03-01T08:00Z"),
+        ("1.3.2026 8:05:09", "2026-03-01T08:05:09Z"),
+        ("1. 3. 2026 8:05", "2026-03-01T08:05Z"),
+        ("1.3.2026 8.05", "2026-03-01T08:05Z"),
+        ("01.03.2026, 08:05:09 UTC", "2026-03-01T08:05:09Z"),
+        ("01.03.2026 08:00+01:00", "2026-03-01T07:00Z"),
+        ("2026.03.01 08:00", "2026-03-01T08:00Z"),
+        ("2026. 03. 01. 8:00", "2026-03-01T08:00Z"),
+        ("2026/3/1 8:00", "2026-03-01T08:00Z"),
+        ("2026-03-01T08:00:09.5-0100", "2026-03-01T09:00:09Z"),
+    ],
+)
+def test_dates_are_read_as_spreadsheets_of_many_countries_write_them(tmp_path, written, meant) -> None:
+    trace = read_trace(write_trace(tmp_path, job=f'a,"{written}",1,1,1,,,,,'))
+    assert trace.start_s == datetime.fromisoformat(meant).timestamp()
+
+
+@pytest.mark.parametrize("written", ["01/03/2026", "03.13.2026", "13.03.26", "1.3.2026 8:00 PM", "1.3.20260"])
+def test_ambiguous_or_impossible_date_is_refused(tmp_path: Path, written: str) -> None:
+    with pytest.raises(BadTrace, match=r"line 2: submit_s: .*a date such as"):
+        read_trace(write_trace(tmp_path, job=f"a,{written},1,1,1,,,,,"))
+
+
+def test_trace_with_cr_line_ends_may_be_longer_than_the_limit_of_a_line(tmp_path: Path) -> None:
+    rows = (f"j{at},{at},1,1,{'x' * 100_000}" for at in range(12))
+    (tmp_path / "jobs.csv").write_text("\r".join(("job,submit_s,duration_s,gpu,note", *rows)), newline="")
+    assert len(read_trace(tmp_path).jobs) == 12
+
+
+@pytest.mark.parametrize(
+    ("columns", "row", "rows", "limit"),
+    [
+        pytest.param(4, "a,0,1,1", 1 << 20, "1,048,576 lines", id="lines", marks=pytest.mark.slow),
+        pytest.param(4, "a" * 100_000 + ",0,1,1", 2700, "256 MiB", id="bytes", marks=pytest.mark.slow),
+        pytest.param(16_385, "a,0,1,1", 1, "16,384 columns", id="columns"),
+        pytest.param(16_384, "a,0,1,1", 6200, "100,000,000 fields", id="fields"),
+    ],
+)
+def test_trace_beyond_a_limit_is_refused_before_its_rows_are_parsed(tmp_path, columns, row, rows, limit):
+    with (tmp_path / "jobs.csv").open("w") as file:
+        file.write("job,submit_s,duration_s,gpu" + "," * (columns - 4) + "\n")
+        file.writelines([f"{row}\n"] * rows + ["a wrong row"])
+    with pytest.raises(BadTrace, match=f"jobs.csv: has more than {limit}, the limit for a trace"):
+        read_trace(tmp_path)
+    (tmp_path / "jobs.csv").unlink()
+
+
+def test_heterogeneous_job_has_a_limit_on_components(tmp_path: Path) -> None:
+    rows = (f"1+{at}|2026-03-01|2026-03-01|00:01:00|cpu=1,node=1" for at in range(1002))
+    (tmp_path / "log").write_text("\n".join(("JobID|Submit|Start|Elapsed|AllocTRES", *rows)))
+    with pytest.raises(BadTrace, match="more than 1,000 sets of equal Pods, the limit"):
+        read_trace(tmp_path / "log")

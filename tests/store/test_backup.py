@@ -4,6 +4,7 @@ import hashlib
 import io
 import signal
 import subprocess
+import tracemalloc
 from collections.abc import Callable, Iterator
 from contextlib import closing
 from pathlib import Path
@@ -25,6 +26,7 @@ from ganger.store.files.backup import (
     BackedUpCluster,
     check_backup,
     restore_backup,
+    skim_backup,
     write_backup,
 )
 from ganger.store.files.importing import import_log
@@ -205,6 +207,37 @@ def test_corrupt_backup_is_rejected_and_restores_nothing(
             read(io.BytesIO(change(out.getvalue())))
     assert stream_names(sqlite_store) == []
     assert restored(sqlite_store, out.getvalue())
+
+
+@pytest.mark.slow
+def test_backup_of_large_equal_events_is_restored_in_little_memory(
+    sqlite_store: Store, tmp_path: Path
+) -> None:
+    payload = b'{"a":"%b"}' % (b"a" * (1 << 20))
+    large = Draft(type="PodAdded", version=1, subjects=(), payload=payload, actor="test")
+    with closing(open_store(str(tmp_path / "source.db"), create=True, durable=False)) as source:
+        EventLog(source, "a").append([large] * 200, at=1)
+        backup, head = backup_of(source), EventLog(source, "a").head()
+    assert 200 * len(payload) > 2000 * len(backup)
+    tracemalloc.start()
+    try:
+        assert restored(sqlite_store, backup) == [BackedUpCluster("a", head)]
+        assert tracemalloc.get_traced_memory()[1] < 150 << 20
+    finally:
+        tracemalloc.stop()
+
+
+@pytest.mark.parametrize("compress", [bytes, zstandard.compress], ids=["plain", "zstd"])
+def test_line_of_a_backup_may_exceed_the_limit_if_the_file_is_large(
+    sqlite_store, monkeypatch, compress
+) -> None:
+    monkeypatch.setattr("ganger.store.files.backup.MAX_LINE_BYTES", 10_000)
+    payload = b'{"a":"%b"}' % hashlib.shake_128().hexdigest(50_000).encode()
+    large = Draft(type="PodAdded", version=1, subjects=(), payload=payload, actor="test")
+    EventLog(sqlite_store, "a").append([large], at=1)
+    out = io.BytesIO()
+    write_backup(sqlite_store, out)
+    assert skim_backup(io.BytesIO(compress(out.getvalue())), lambda _, log: len(list(log.events))) == {"a": 1}
 
 
 KILLED = """

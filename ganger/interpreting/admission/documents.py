@@ -10,7 +10,7 @@ import math
 import re
 from collections.abc import Iterator
 from decimal import Decimal, InvalidOperation
-from itertools import accumulate, islice
+from itertools import islice
 from typing import Any, Final
 
 import msgspec
@@ -19,6 +19,7 @@ import yaml
 from ganger.domain.errors import BadRequest
 from ganger.domain.events.envelope import is_utf8_encodable
 from ganger.domain.kube.encodings import as_utf8
+from ganger.domain.kube.json_structure import brackets_and_commas, depths_along
 from ganger.interpreting.admission.nesting import MAX_DEPTH, is_too_deep
 
 MAX_JSON_VALUES: Final = 10_000_000
@@ -44,9 +45,6 @@ _HINTS: Final = (
     (rb"^```", "remove the lines with ```"),
     (rb"\xc2\xa0", "replace the no-break spaces (U+00A0) with spaces"),
 )
-
-_NO_STRUCTURE: Final = bytes(set(range(256)) - set(b'"[]{},'))
-_DEPTH_STEPS: Final = bytes.maketrans(b"[{]}", b"\x01\x01\xff\xff")
 
 _MAX_DIGITS = 300
 _LONE_SURROGATE = "half of a surrogate pair is not a character"
@@ -89,12 +87,11 @@ def _check_json_limits(content: bytes, source: str) -> None:
     if len(content) <= _CHUNK_BYTES:
         return
     values = depth = 0
-    for marks in _json_brackets_and_commas(content):
+    for marks in brackets_and_commas(content):
         values += sum(map(marks.count, b",[{"))  # each value follows one of these
         if values > MAX_JSON_VALUES:
             raise BadDocument(source, f"it has more than {MAX_JSON_VALUES:,} values: split it")
-        steps = memoryview(marks.translate(_DEPTH_STEPS, b",")).cast("b")
-        depths = list(accumulate(steps, initial=depth))
+        depths = depths_along(marks, depth)
         if max(depths) > MAX_DEPTH:
             raise BadDocument(source, TOO_DEEP)
         depth = depths[-1]
@@ -104,18 +101,7 @@ def _check_json_limits(content: bytes, source: str) -> None:
 
 def count_json_collections(content: bytes) -> int:
     """Count the objects and lists of a JSON text without parsing it."""
-    return sum(marks.count(b"{") + marks.count(b"[") for marks in _json_brackets_and_commas(content))
-
-
-def _json_brackets_and_commas(content: bytes) -> Iterator[bytes]:
-    """The brackets and commas of a JSON text that stand outside of its strings, in pieces."""
-    in_string, backslash = 0, b""
-    for start in range(0, len(content), _CHUNK_BYTES):
-        piece = (backslash + content[start : start + _CHUNK_BYTES]).replace(b"\\\\", b"").replace(b'\\"', b"")
-        backslash = b"\\" if piece.endswith(b"\\") else b""
-        parts = piece.translate(None, _NO_STRUCTURE).replace(b'""', b"").split(b'"')
-        yield b"".join(parts[in_string::2])
-        in_string = (in_string + len(parts) - 1) % 2
+    return sum(marks.count(b"{") + marks.count(b"[") for marks in brackets_and_commas(content))
 
 
 def _check_yaml_limits(content: bytes, source: str, most: int, parser: Any) -> None:

@@ -32,13 +32,13 @@ from ganger.sources.saved.mapped_text import release_mapped_pages
 from ganger.sources.saved.messages import LOGS_MARKER
 from ganger.sources.saved.reader import SavedFiles, is_folder_or_archive, read_saved_files
 from ganger.store.errors import BadArchive
-from ganger.store.files.compression import MAX_FILE_BYTES, as_utf8_stream, open_archive, read_universal_lines
+from ganger.store.files.compression import MAX_FILE_BYTES, open_archive, read_lines
 
 if TYPE_CHECKING:
     from ganger.sources.reading.audit_logs import AuditLog
 
-MAX_BLANK_LINES: Final = 1000
-"""Lines at the beginning of a stream that may be blank."""
+_SNIFF_LINES: Final = 1000
+"""The first lines of a file, in which the format of a stream must show."""
 
 _BEGIN_OF_LIST: Final = re.compile(rb'\{\s*"apiVersion":\s*"v1",\s*(?:"kind":\s*"List",\s*)?"items":')
 _SNIFF_BYTES: Final = 100
@@ -101,42 +101,36 @@ def _try_open_watch_or_audit_log(
 ) -> ObservationSource | None:
     """Open a file as a saved watch or an audit log with one entry per line; None if it is neither."""
     fields = _Fields()
-    with _open_as_utf8(path) as file, suppress(BadArchive):
+    with open_archive(path, "r") as file, suppress(BadArchive):
         if _BEGIN_OF_LIST.match(file.read(_SNIFF_BYTES)):  # it may be one line, which is slow to read as such
             return None
-    with _open_as_utf8(path) as file, suppress(BadArchive):  # a first line without end is no stream
-        first = islice(read_universal_lines(file), MAX_BLANK_LINES)
+    with open_archive(path, "r") as file, suppress(BadArchive):  # a first line without end is no stream
+        first = islice(read_lines(file), _SNIFF_LINES)
         fields = _sniff_stream_format_fields(next(filter(bytes.strip, first), b""))
     if fields.event and fields.resource:
         return ObservationSource(
             "watch",
             _watch_lines_to_observations(
-                _read_simulator_recorder_lines(opened.enter_context(_open_as_utf8(path)), name), tally
+                _read_simulator_recorder_lines(opened.enter_context(open_archive(path, "r")), name), tally
             ),
         )
     if fields.type and fields.object:
         return ObservationSource(
             "watch",
             _watch_lines_to_observations(
-                _read_watch_lines(opened.enter_context(_open_as_utf8(path)), name), tally
+                _read_watch_lines(opened.enter_context(open_archive(path, "r")), name), tally
             ),
         )
     if _has_audit_log_lines(path):
-        lines = read_universal_lines(opened.enter_context(_open_as_utf8(path)))
+        lines = read_lines(opened.enter_context(open_archive(path, "r")))
         return _audit_log_source(lines, name, tally, opened)
     return None
 
 
-@contextmanager
-def _open_as_utf8(path: Path) -> Iterator[BinaryIO]:
-    with open_archive(path, "r") as file, as_utf8_stream(file) as text:
-        yield text
-
-
 def _has_audit_log_lines(path: Path) -> bool:
     """Whether any of the file's first 1000 lines is an audit log entry."""
-    with _open_as_utf8(path) as file, suppress(BadArchive):
-        lines = islice(read_universal_lines(file, most=MOST_OF_OBJECT), MAX_BLANK_LINES)
+    with open_archive(path, "r") as file, suppress(BadArchive):
+        lines = islice(read_lines(file, most=MOST_OF_OBJECT), _SNIFF_LINES)
         return is_audit_log(takewhile(lambda line: not line.startswith(LOGS_MARKER), lines))
     return False
 
@@ -202,7 +196,7 @@ def _read_simulator_recorder_lines(file: BinaryIO, name: str) -> Iterator[_Line]
 
 def _decode_lines(file: BinaryIO, name: str, form: Any) -> Iterator[tuple[Any, str]]:
     decode: Callable[[bytes], Any] = msgspec.json.Decoder(form).decode
-    for number, line in enumerate(read_universal_lines(file), 1):
+    for number, line in enumerate(read_lines(file), 1):
         if line.strip():
             place = f"{name}, line {number}"
             try:

@@ -43,7 +43,7 @@ from ganger.sources.saved.messages import (
 from ganger.sources.saved.objects import SavedObject, objects_in_json
 from ganger.sources.saved.parts import TextPart, split_documents_and_messages
 from ganger.store.errors import BadArchive, TooLarge
-from ganger.store.files.compression import MAX_FILE_BYTES, as_utf8_stream, open_decompressed
+from ganger.store.files.compression import MAX_FILE_BYTES, as_plain_text, open_decompressed
 
 
 @dataclass
@@ -245,7 +245,7 @@ class _FileCollector:
             self._saved.add_unreadable(f"objects may be missing, since {name} reports an error", kinds)
 
     def _read_text(self, file: IO[bytes]) -> Text:
-        with as_utf8_stream(open_decompressed(cast(BinaryIO, file), is_dump=self._only_scheduling)) as text:
+        with as_plain_text(open_decompressed(cast(BinaryIO, file), is_dump=self._only_scheduling)) as text:
             return (
                 self.allowance.read_or_mmap_large_dump(text)
                 if self._only_scheduling
