@@ -185,6 +185,7 @@ class Clusters(ClusterOpener):
         return cluster
 
     def _start_serving(self, cluster: Cluster) -> ServedCluster:
+        cluster.is_served = True
         if self.indexes_names:
             self.names[cluster.log.stream] = ReadNames(cluster)
         self.metrics.add_cluster(cluster)

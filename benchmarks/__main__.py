@@ -35,6 +35,7 @@ MODULES = {
     "audit": ("P25",),
     "clusters": ("P27",),
     "new_connections": ("P270", "P271"),
+    "locked_store": ("P310", "P311"),
     "mixed_load": ("P250", "P251"),
     "followers": ("P252", "P253"),
     "startup": ("P28", "P29", "P120"),

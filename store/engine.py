@@ -1,6 +1,7 @@
 """Opens a store, checks its tables, and runs transactions."""
 
 import logging
+import threading
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, nullcontext
 from copy import copy
@@ -64,6 +65,7 @@ class Store:
         self.suspected_damage: set[tuple[str, int]] = set()
         """The streams and positions at which reads have failed, until `damage.mark_damage` checks them."""
         self._frozen: Connection | None = None
+        self._shared_by_thread: dict[int, Connection] = {}
         self.change_feed = ChangeFeed(self.backend.listen_for_appends, self._stream_positions)
         self.clock_skew = ClockSkew(
             None if self.backend.clock is None else partial(self._database_time, self.backend.clock)
@@ -77,17 +79,24 @@ class Store:
     @contextmanager
     def read_transaction(self) -> Iterator[Connection]:
         """Open a read transaction that sees a consistent snapshot. Raises StoreError."""
-        transaction = self.backend.reader.begin() if self._frozen is None else nullcontext(self._frozen)
+        given = self._frozen or self._shared_by_thread.get(threading.get_ident())
+        transaction = self.backend.reader.begin() if given is None else nullcontext(given)
         with self.translated_errors, transaction as connection:
-            if self._frozen is None:
+            if given is None:
                 self.require_not_upgraded(connection)
             yield connection
 
     @contextmanager
-    def reading_on(self, connection: Connection) -> Iterator[Connection]:
-        """Read within a transaction that is already open. Raises StoreError."""
-        with self.translated_errors:
-            yield connection
+    def reading_on(self, connection: Connection) -> Iterator[None]:
+        """Let all reads of this thread use its write transaction, and refuse its further transactions.
+
+        The pool, or a pooler, may have no second connection before the first one has released its locks.
+        """
+        self._shared_by_thread[threading.get_ident()] = connection
+        try:
+            yield
+        finally:
+            del self._shared_by_thread[threading.get_ident()]
 
     @contextmanager
     def unchecked_read_transaction(self) -> Iterator[Connection]:
@@ -127,6 +136,8 @@ class Store:
         An append saves that statement, because `Backend.write_rows` includes the check.
         """
         self.require_writable()
+        if threading.get_ident() in self._shared_by_thread:
+            raise StoreLocked(f"the store {self.where} is busy with a write of this process: try again")
         try:
             with self.translated_errors, self.backend.write_transaction() as connection:
                 yield connection

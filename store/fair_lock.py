@@ -27,8 +27,8 @@ class FairLock:
     def is_held_by_this_thread(self) -> bool:
         return self._owner == threading.get_ident()
 
-    def acquire(self, seconds_left: Callable[[], float] | None = None) -> bool:
-        """Wait for the lock. The thread that has it gets it again at once.
+    def acquire(self, seconds_left: Callable[[], float] | None = None, *, first: bool = False) -> bool:
+        """Wait for the lock, with `first` ahead of the queue. The thread that has it gets it again at once.
 
         Returns False, without the lock, once `seconds_left` returns 0 or less.
         """
@@ -42,16 +42,19 @@ class FairLock:
                 return True
             turn = threading.Lock()
             turn.acquire()
-            self._queue.append((me, turn))
+            self._queue.insert(0 if first else len(self._queue), (me, turn))
         try:
             while (left := None if seconds_left is None else seconds_left()) is None or left > 0:
-                if turn.acquire(timeout=left or -1):
+                if self._wait_for_turn(turn, left):
                     return True
         except BaseException:  # such as Ctrl-C
             self._leave_queue(me, turn)
             raise
         self._leave_queue(me, turn)
         return False
+
+    def _wait_for_turn(self, turn: "threading.Lock", most_s: float | None) -> bool:
+        return turn.acquire(timeout=most_s or -1)
 
     def _leave_queue(self, me: int, turn: "threading.Lock") -> None:
         """Remove this thread from the wait queue; if it has just been granted the lock, release it."""
@@ -69,12 +72,15 @@ class FairLock:
         if self._depth:
             return
         with self._guard:
-            if not self._queue:
-                self._owner = None
-                return
-            self._owner, turn = self._queue.popleft()
-            self._depth = 1
-            turn.release()
+            self._hand_over()
+
+    def _hand_over(self) -> None:
+        if not self._queue:
+            self._owner = None
+            return
+        self._owner, turn = self._queue.popleft()
+        self._depth = 1
+        turn.release()
 
     def __enter__(self) -> None:
         self.acquire()

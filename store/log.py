@@ -74,7 +74,6 @@ ExtraWrite = Callable[["Connection"], None]
 class _HeldLock(NamedTuple):
     """The open transaction in which a thread has locked the stream for its next append."""
 
-    thread: int
     transaction: ExitStack
     connection: "Connection"
     head: StreamRow
@@ -127,7 +126,7 @@ class EventLog:
         return self._fetch_is_fork() if memory is None else memory.fact(self._fetch_is_fork)
 
     def _fetch_is_fork(self) -> bool:
-        with self._read_transaction() as connection:
+        with self.store.read_transaction() as connection:
             return self._reader.is_fork(connection)
 
     def last_recorder_commit_time(self) -> int | None:
@@ -215,11 +214,12 @@ class EventLog:
     def locked_until_append(self) -> Iterator[None]:
         """Make other processes wait until this thread's next append has committed, or the block has ended.
 
-        Until then, the thread must not write anything else to the store, since it would wait for itself.
+        Until then, the thread reads on the connection of the lock, and cannot write anything else.
         """
         with self._appending, ExitStack() as transaction:
             connection, head = transaction.enter_context(self._lock_stream())
-            self._held = _HeldLock(threading.get_ident(), transaction, connection, head)
+            transaction.enter_context(self.store.reading_on(connection))
+            self._held = _HeldLock(transaction, connection, head)
             try:
                 yield
             finally:
@@ -238,7 +238,7 @@ class EventLog:
 
     def _scan_pages(self, after: int, until: int | None) -> Iterator[list[CheckedEvent]]:
         seen = self.seen.head
-        with self._translate_store_removal(), self._read_transaction() as connection:
+        with self._translate_store_removal(), self.store.read_transaction() as connection:
             base, head = self._reader.start_and_head(connection)
             self._check_not_rewound(connection, seen, head)
             after = after or base.position
@@ -254,7 +254,7 @@ class EventLog:
             yield page
             after = page[-1].position
             if after < stop:
-                with self._read_transaction() as connection:
+                with self.store.read_transaction() as connection:
                     page = self._read_page(connection, after, stop)
 
     def get(self, position: int) -> StoredEvent | None:
@@ -283,7 +283,7 @@ class EventLog:
 
     def _fetch_positions(self, positions: Iterable[int]) -> list[CheckedEvent]:
         wanted = sorted(set(positions))
-        with self._read_transaction() as connection:
+        with self.store.read_transaction() as connection:
             return [
                 event
                 for start in range(0, len(wanted), PAGE)
@@ -378,7 +378,7 @@ class EventLog:
         return self._fetch_start() if memory is None else memory.fact(self._fetch_start)
 
     def _fetch_start(self) -> LogHead:
-        with self._read_transaction() as connection:
+        with self.store.read_transaction() as connection:
             return self._reader.start_and_head(connection)[0]
 
     def read_start(self) -> LogStart | None:
@@ -434,7 +434,7 @@ class EventLog:
         """Return the stored hash at a position, also of a damaged event; None if the log lacks it."""
         if position == 0:
             return GENESIS
-        with self._read_transaction() as connection:
+        with self.store.read_transaction() as connection:
             return self._reader.hash_at(connection, position)
 
     def position_at(self, at: int) -> int:
@@ -558,13 +558,6 @@ class EventLog:
             with held.transaction:
                 yield held.connection, held.head
 
-    def _read_transaction(self) -> AbstractContextManager["Connection"]:
-        """A thread that has locked the stream reads on that connection, since the pool may have no other."""
-        held = self._held
-        if held is None or held.thread != threading.get_ident():
-            return self.store.read_transaction()
-        return self.store.reading_on(held.connection)
-
     def _prepare_rows_and_outcomes(
         self, head: StreamRow, batches: Sequence[EventBatch], connect: "OpenConnection"
     ) -> tuple[PendingAppends, list[AppendOutcome]]:
@@ -613,7 +606,7 @@ class EventLog:
                 about.setdefault(position, []).append(name)
         if not unknown:
             return about
-        with self._read_transaction() as connection:
+        with self.store.read_transaction() as connection:
             ids = self.store.backend.object_ids_by_subject(
                 connection, self._reader.stream_id(connection), unknown
             )

@@ -242,7 +242,8 @@ class StreamReader:
         return list(connection.scalars(query.limit(limit), self._prefix_range(connection, prefix)))
 
     def _prefix_range(self, connection: Connection, prefix: str) -> dict[str, int | str]:
-        end = prefix + chr(sys.maxunicode)
+        is_ascii = " " <= prefix[-1:] <= "~"  # then the end is too, and so fits a database in any encoding
+        end = prefix[:-1] + chr(ord(prefix[-1]) + 1) if is_ascii else prefix + chr(sys.maxunicode)
         return {"stream_id": self.stream_id(connection), "first": prefix, "end": end}
 
     def find_idempotency_key(

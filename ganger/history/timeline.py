@@ -365,7 +365,8 @@ def _position_and_totals_at_times(
             cached.popleft()
         known = cached[0] if cached and cached[0].at <= time else folded.totals_at(time)
         yield known.position, known.totals
-    cluster.past_totals.save_samples(folded.new)
+    with cluster.saving_caches():
+        cluster.past_totals.save_samples(folded.new)
 
 
 class _TotalsReplayer:

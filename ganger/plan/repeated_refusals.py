@@ -55,6 +55,7 @@ class UnloggedCluster:
 
     def __init__(self, clock: Clock, new_uid: Callable[[], str] = random_uid) -> None:
         self.state, self.clock, self.lock, self.jumps = State(), clock, FairLock(), 0
+        self.write_turn = FairLock()
         self.manifests: dict[int, msgspec.Raw] = {}
         self.before_fold: Callable[[Sequence[Payload]], None] | None = None
         self._listeners: list[Listener] = []

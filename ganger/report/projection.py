@@ -247,7 +247,8 @@ def _advance_and_remember(
     cluster: Cluster, fold: CacheFold, memory: _FoldInMemory, stop: Callable[[], bool]
 ) -> None:
     memory.fold = None  # an error leaves it half changed
-    is_complete = fold.advance_around_damage(cluster, stop)
+    with cluster.saving_caches():
+        is_complete = fold.advance_around_damage(cluster, stop)
     if sum(map(len, fold.unsaved.values())) <= MAX_UNSAVED_BYTES:
         memory.fold = fold
     if not is_complete:

@@ -6,9 +6,17 @@ that cannot be folded. If the commit fails, the State is dropped. Listeners are 
 
 Each of them needs a State that is up to date. `write_in_turn` makes sure that a writer gets one, however fast
 other processes write.
+
+A writer that has the `write_turn` lends `lock` to readers while it waits for the store. They only fold what
+others have committed, which the writer then meets as a conflict. If the State is ahead of the log, they drop
+it, and the next `refresh` reads the writer's events from the log.
 """
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+import math
+import time
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 
 from ganger.domain.errors import GangerError, PositionConflict, Unfoldable
@@ -16,7 +24,9 @@ from ganger.domain.events import Event, Payload
 from ganger.domain.events.envelope import NO_WRITERS, OBSERVER, SCHEDULER, Draft, Writers
 from ganger.domain.events.upcasters import EVENT_READER, encode_event_for_append
 from ganger.domain.scheduling.commit_check import is_still_valid
+from ganger.domain.state.state import State
 from ganger.store.append import EventBatch as AppendedBatch
+from ganger.store.chain import StoredEvent
 from ganger.store.errors import CommitConflict
 from ganger.store.log import AppendOutcome, EventLog, ExtraWrite
 from ganger.worker.clocks import SystemClock
@@ -33,12 +43,30 @@ LOCKED_WRITES: Final = 64
 have found no new events. To lose a write costs more than the lock."""
 
 
+LEND_AFTER_S: Final = 0.05
+"""A write that has been in the store for longer lets readers pass."""
+
+LEND_LATE_S: Final = 1.0
+"""The same, if readers are costly: they would drop the State, or have made the last try fail."""
+
+TAKE_BACK_S: Final = 0.5
+"""How long a writer keeps the log locked while it waits for a reader, which may need its connection."""
+
+
 class AdmittedRequest(NamedTuple):
     """The events of one admitted request. `request` is its index in the list of requests."""
 
     request: int
     payloads: Sequence[Payload]
     batch: AppendedBatch
+
+
+class Committed(NamedTuple):
+    """The State after a transaction, its events, and by request the errors for which the log has refused."""
+
+    state: State
+    events: list[Event]
+    refusals: dict[int, GangerError]
 
 
 class CannotFold(Exception):
@@ -55,6 +83,9 @@ class CommittingLog(FoldedLog):
     """An event log with its current State, to which this process appends atomically."""
 
     _locked_writes_left = 0
+    _lend_after_s = LEND_AFTER_S
+    last_write_s = -math.inf
+    """When the store last let this process write to the log, by the monotonic clock."""
 
     def write_in_turn(self, write: Callable[[], Result]) -> Result:
         """Call `write`, which reads the State and commits at most once, and return its result.
@@ -71,8 +102,11 @@ class CommittingLog(FoldedLog):
                     self._locked_writes_left = LOCKED_WRITES
                     self.refresh()
             position = self.state.position  # before the lock, since loading a State can save a snapshot
-            with self._log_after_clock_check().locked_until_append():
-                events = list(self.read_events(position))
+            log, jumps = self._log_after_clock_check(), self.jumps
+            with self._lending_lock(), log.locked_until_append():
+                if not self._take_lock_back() or self.jumps != jumps:
+                    raise PositionConflict(log.stream, expected=position, head=self.position)
+                events = list(self.read_events(self.state.position))
                 self._fold_or_drop_state(events)
                 self._notify(events)
                 self._locked_writes_left = LOCKED_WRITES if events else self._locked_writes_left - 1
@@ -85,17 +119,22 @@ class CommittingLog(FoldedLog):
         over.
         """
         with self.lock:
-            at = self.clock.now()
-            appended = self._log_after_clock_check().append(
-                _decision_drafts(decision),
-                at=at,
-                epoch=epoch,
-                snapshot_position=decision.snapshot,
-                guard=lambda tail: all(
-                    is_still_valid(decision, EVENT_READER.decode_event(stored.type, stored.line), self.state)
-                    for stored in tail
-                ),
-            )
+            at, position, drafts = self.clock.now(), self.position, _decision_drafts(decision)
+
+            def guard(tail: Sequence[StoredEvent]) -> bool:
+                if not self._take_lock_back():
+                    return False
+                events = (EVENT_READER.decode_event(stored.type, stored.line) for stored in tail)
+                is_valid = self.position == position and all(
+                    is_still_valid(decision, event, self.state) for event in events
+                )
+                self._offer_lock()
+                return is_valid
+
+            with self._lending_lock():
+                appended = self._log_after_clock_check().append(
+                    drafts, at=at, epoch=epoch, snapshot_position=decision.snapshot, guard=guard
+                )
             return self._fold_appended(decision.payloads, appended.first, at)
 
     def commit_run(self, decisions: "Iterable[Decision]", *, epoch: int | None = None) -> list[Event]:
@@ -106,16 +145,19 @@ class CommittingLog(FoldedLog):
         StaleEpoch if another worker has taken over.
         """
         with self.lock:
-            start_position = self.state.position
+            state, start_position = self.state, self.state.position
             try:
                 batches, events = self._fold_uncommitted(decisions, epoch)
-                for outcome in self._log_after_clock_check().append_all(batches, expected=start_position):
+                with self._lending_lock(durable_position=start_position):
+                    outcomes = self._log_after_clock_check().append_all(batches, expected=start_position)
+                for outcome in outcomes:
                     if isinstance(outcome, GangerError):
                         raise outcome
             except BaseException:
-                self._drop_state(start_position)
+                if self._state is state:
+                    self._drop_state(start_position)
                 raise
-            self._notify_and_snapshot(events)
+            self._publish(Committed(state, events, {}))
             return events
 
     def append(
@@ -132,14 +174,12 @@ class CommittingLog(FoldedLog):
         Raises PositionConflict if the log has moved on since the last refresh.
         """
         with self.lock:
-            at = self.clock.now()
-            appended = self._log_after_clock_check().append(
-                [encode_event_for_append(payload, actor=actor, cause=cause) for payload in payloads],
-                at=at,
-                expected=self.state.position,
-                epoch=epoch,
-                idempotency_key=idempotency_key,
-            )
+            at, position = self.clock.now(), self.state.position
+            drafts = [encode_event_for_append(payload, actor=actor, cause=cause) for payload in payloads]
+            with self._lending_lock():
+                appended = self._log_after_clock_check().append(
+                    drafts, at=at, expected=position, epoch=epoch, idempotency_key=idempotency_key
+                )
             if appended.replayed:
                 return []
             return self._fold_appended(payloads, appended.first, at)
@@ -164,9 +204,9 @@ class CommittingLog(FoldedLog):
 
         def write() -> list[Event]:
             admitted = AdmittedRequest(0, payloads, AppendedBatch(drafts=drafts, at=self.clock.now()))
-            events, _ = self._fold_and_append_atomically([admitted], alongside)
-            self._notify_and_snapshot(events, listing=listing)
-            return events
+            committed = self._fold_and_append_atomically([admitted], alongside)
+            self._publish(committed, listing=listing)
+            return committed.events
 
         while True:
             try:
@@ -192,14 +232,13 @@ class CommittingLog(FoldedLog):
 
     def _fold_and_append_atomically(
         self, admitted: Sequence[AdmittedRequest], alongside: ExtraWrite | None = None
-    ) -> tuple[list[Event], dict[int, GangerError]]:
+    ) -> Committed:
         """Fold and append the `admitted` batches in one transaction.
 
-        They are folded before the commit, so the log never has an event that cannot be folded. Returns the
-        new events, and the errors of the requests that the log has refused. Raises CannotFold, and
-        PositionConflict if the log has grown.
+        They are folded before the commit, so the log never has an event that cannot be folded. Raises
+        CannotFold, and PositionConflict if the log has grown.
         """
-        start_position = self.state.position
+        state, start_position = self.state, self.state.position
         events: list[Event] = []
         refusals: dict[int, GangerError] = {}
         folding = False
@@ -208,6 +247,8 @@ class CommittingLog(FoldedLog):
             nonlocal folding
             if folding:
                 return  # called again after a lost connection: they are folded already
+            if not self._take_lock_back() or self._state is not state:
+                raise PositionConflict(self.log.stream, expected=start_position, head=self.position)
             folding = True
             for each, outcome in zip(admitted, outcomes, strict=True):
                 if isinstance(outcome, GangerError):
@@ -221,21 +262,53 @@ class CommittingLog(FoldedLog):
                             each.request, self.state.position + 1 - outcome.first, error
                         ) from error
                     events.extend(new)
+            self._offer_lock(durable_position=start_position)
 
         try:
             batches = [each.batch for each in admitted]
-            self._log_after_clock_check().append_all(
-                batches, expected=start_position, check=fold_all, alongside=alongside
-            )
+            with self._lending_lock():
+                self._log_after_clock_check().append_all(
+                    batches, expected=start_position, check=fold_all, alongside=alongside
+                )
         except BaseException:
-            if folding:  # the State may have been changed
+            if folding and self._state is state:  # the State may have been changed
                 self._drop_state(start_position)
             raise
-        return events, refusals
+        return Committed(state, events, refusals)
+
+    def _publish(self, committed: Committed, *, listing: bool = False) -> None:
+        if self._state is committed.state:
+            self._notify_and_snapshot(committed.events, listing=listing)
+
+    @contextmanager
+    def _lending_lock(self, durable_position: int | None = None) -> Iterator[None]:
+        """Let readers pass while the block waits for the store. It may use the State only once it is back."""
+        self._offer_lock(durable_position)
+        try:
+            yield
+        finally:
+            if self.write_turn.is_held_by_this_thread:
+                self.lock.take_back()
+        self.last_write_s = time.monotonic()
+
+    def _offer_lock(self, durable_position: int | None = None) -> None:
+        """`durable_position` is the end of the log, if the State is ahead of it."""
+        if not self.write_turn.is_held_by_this_thread:
+            return
+        if durable_position is None:
+            self.lock.offer(self._lend_after_s)
+        else:
+            self.lock.offer(LEND_LATE_S, partial(self._drop_state, durable_position))
+
+    def _take_lock_back(self) -> bool:
+        """Call it while the log is locked. If it returns False, end the transaction and try again."""
+        is_back = not self.write_turn.is_held_by_this_thread or self.lock.take_back(TAKE_BACK_S)
+        self._lend_after_s = LEND_AFTER_S if is_back else LEND_LATE_S
+        return is_back
 
     def _fold_appended(self, payloads: Sequence[Payload], first: int, at: int) -> list[Event]:
         """Fold events that this process has just appended, without reading them from the log."""
-        if first != self.state.position + 1:  # another process has appended events before these
+        if first != self.state.position + 1:  # others came first, or a reader has folded these
             return self.refresh()
         events = _numbered_events(payloads, first, at)
         self._fold_and_publish(events)

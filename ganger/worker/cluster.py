@@ -13,6 +13,7 @@ from ganger.domain.errors import Forbidden, PositionConflict, Refused, drop_trac
 from ganger.domain.events.envelope import USER
 from ganger.domain.events.upcasters import encode_event_for_append
 from ganger.domain.kube.kinds import Kind
+from ganger.domain.state.state import State
 from ganger.interpreting.admission.given_objects import ManifestOrModel
 from ganger.store.append import EventBatch as AppendedBatch
 from ganger.store.errors import DamageFound, StoreError
@@ -137,11 +138,18 @@ class Cluster(CommittingLog, ObjectViews):
     def execute_requests(
         self, requests: "Sequence[Request[Result]]", *, actor: str = USER
     ) -> list[Result | Exception]:
+        """Do as `commit_requests`, and return only the results."""
+        return self.commit_requests(requests, actor=actor)[0]
+
+    def commit_requests(
+        self, requests: "Sequence[Request[Result]]", *, actor: str = USER
+    ) -> tuple[list[Result | Exception], State]:
         """Carry out independent requests. Each sees the ones before it, and is a batch of its own.
 
         All are committed in one transaction, so that many callers share one sync of the disk. If a request
         fails while it is admitted, encoded or folded, its result is the error, and the others are not
-        affected. Raises Forbidden for an observed cluster, and StoreError.
+        affected. Returns the results and the State after them, which the caller may read while it has `lock`.
+        Raises Forbidden for an observed cluster, and StoreError.
         """
         unfoldable: dict[int, Exception] = {}
         with self.lock:
@@ -162,7 +170,7 @@ class Cluster(CommittingLog, ObjectViews):
 
     def _admit_and_commit(
         self, requests: "Sequence[Request[Result]]", actor: str, unfoldable: Mapping[int, Exception]
-    ) -> list[Result | Exception]:
+    ) -> tuple[list[Result | Exception], State]:
         if self.is_observed:
             raise Forbidden(
                 f"{self.describe_observed_cluster()}, so it cannot be changed here: test a change with "
@@ -170,10 +178,11 @@ class Cluster(CommittingLog, ObjectViews):
             )
         results, admitted = self._admit_all(requests, actor, unfoldable)
         if not admitted:
-            return results
-        events, refusals = self._fold_and_append_atomically(admitted)
-        self._notify_and_snapshot(events)
-        return [refusals.get(index, result) for index, result in enumerate(results)]
+            return results, self.state
+        committed = self._fold_and_append_atomically(admitted)
+        self._publish(committed)
+        outcomes = [committed.refusals.get(index, result) for index, result in enumerate(results)]
+        return outcomes, committed.state
 
     def _admit_all(
         self, requests: "Sequence[Request[Result]]", actor: str, unfoldable: Mapping[int, Exception]

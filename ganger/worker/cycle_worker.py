@@ -37,8 +37,11 @@ class Schedulable(Protocol):
     """The part of `Cluster` that the scheduler needs: read the State, and commit changes."""
 
     clock: Clock
-    lock: FairLock
+    write_turn: FairLock
     jumps: int
+
+    @property
+    def lock(self) -> FairLock: ...
 
     @property
     def state(self) -> State: ...
@@ -222,7 +225,7 @@ class Worker(Decider):
         The first of them that has work gets the step. Once the others have waited for longer than
         `limits.seconds`, each gets a turn.
         """
-        with self.cluster.lock:
+        with self.cluster.write_turn, self.cluster.lock:
             self._refresh()
             if self.cluster.is_observed:  # a recorder can begin an empty log at any time
                 return False

@@ -6,6 +6,7 @@ dropped, and computed again from a snapshot and the log when it is next read. Sn
 
 from bisect import bisect_left
 from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from itertools import islice
 from typing import TYPE_CHECKING, TypeVar
 
@@ -19,9 +20,11 @@ from ganger.store.chain import LogHead, StoredEvent
 from ganger.store.errors import DamagedEvent, DamageFound, StoreError, StoreWentBack, UnreadableSpan
 from ganger.store.fair_lock import FairLock
 from ganger.store.log import MAX_POSITION, EventLog, before_log_start_error
+from ganger.store.patience import limited_patience
 from ganger.store.read_memory import forget_reads
 from ganger.store.skipped_damage import skip_or_raise, skipped_events
 from ganger.worker.clocks import Clock
+from ganger.worker.lending_lock import LendingLock
 from ganger.worker.past_totals import TOTALS_FORMAT, PastTotals, TotalsBetween, sample_while_folding
 
 if TYPE_CHECKING:  # slow to import, and not needed for reading a file
@@ -43,6 +46,9 @@ then takes a fraction of a second."""
 
 WAYPOINT_EVERY = 1_000
 """Events between the snapshots that are saved when a past state is read, so that the next read is faster."""
+
+CACHE_WAIT_S = 0.25
+"""How long a server waits for a locked store to save a cache, since clients wait meanwhile."""
 
 _T = TypeVar("_T")
 
@@ -69,7 +75,11 @@ class FoldedLog:
         """Fold the log up to its head; with `is_lazy`, only when `state` is first read."""
         self.log = log
         self.clock = clock
-        self.lock = FairLock()
+        self.lock = LendingLock()
+        self.write_turn = FairLock()
+        """A writer that takes this before `lock` lends `lock` to readers while it waits for the store."""
+        self.is_served = False
+        """Whether a server answers its clients from this object."""
         self.notes: list[str] = []
         self.jumps = 0
         """How often the State skipped events that are not in the log. Listeners did not get these events."""
@@ -325,11 +335,16 @@ class FoldedLog:
 
     def _notify_and_snapshot(self, events: Sequence[Event], *, listing: bool = False) -> None:
         """Notify the listeners of `events`, and save their samples, and a snapshot if one is due."""
-        self.past_totals.save_pending()
+        with self.saving_caches():
+            self.past_totals.save_pending()
         self._notify(events)
         if self._is_snapshot_due and not listing:
             self._is_snapshot_due = False
             self.save_snapshot(self.state)
+
+    def saving_caches(self) -> AbstractContextManager[None]:
+        """Return a context in which a server's writes soon give up on a locked store."""
+        return limited_patience(most_s=CACHE_WAIT_S) if self.is_served else nullcontext()
 
     def save_snapshot(self, state: State) -> None:
         """Save a snapshot of `state`, unless the store cannot be written."""
@@ -339,7 +354,8 @@ class FoldedLog:
             stored = self.log.get(state.position)
             self.log.head()  # raises if `stored` belongs to another history than `state`
             if stored is not None:
-                self._snapshots.save(state.position, stored.hash, encode_state(state))
+                with self.saving_caches():
+                    self._snapshots.save(state.position, stored.hash, encode_state(state))
         except (StoreError, DamagedEvent) as error:
             self.notes.append(f"no snapshot was saved at position {state.position}: {error}")
 
@@ -368,14 +384,16 @@ class FoldedLog:
                 fold(state, islice(events, WAYPOINT_EVERY))
             fold(state, events)
             self.save_snapshot(state)
-            self.past_totals.save_samples(counted)
+            with self.saving_caches():
+                self.past_totals.save_samples(counted)
         return fold(state, self.read_events(state.position, position))
 
     def _load_snapshot_up_to(self, position: int) -> State:
         """The State of the newest usable snapshot up to `position`, or the State before the first event."""
         if self._snapshots is None:
             return first_state(self.log)
-        found = self._snapshots.load(position)
+        with self.saving_caches():  # it deletes invalid snapshots
+            found = self._snapshots.load(position)
         self.notes.extend(found.notes)
         if found.snapshot is None:
             return first_state(self.log)

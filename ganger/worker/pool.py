@@ -288,7 +288,8 @@ class Pool:
             return self._record_idle_cluster(job, worker)
         job.settled_s = None
         # Continue at once, unless a caller is using the cluster and the worker is not behind.
-        if not worker.cluster.lock.is_locked or worker.behind:
+        is_in_use = worker.cluster.write_turn.is_locked or worker.cluster.lock.is_locked
+        if not is_in_use or worker.behind:
             return 0.0
         self._work_queue.postpone(name, _YIELD_S)
         return None

@@ -1,13 +1,17 @@
 """Requests of many callers to one cluster: admitted one after the other, committed together."""
 
 import threading
+import time
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import Executor, Future
+from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any, Final
 
-from ganger.store.errors import StoreUnavailable
+from ganger.domain.state.state import State
+from ganger.store.errors import StoreLocked, StoreUnavailable
+from ganger.store.patience import SLACK_S, Patience, limited_patience
 from ganger.worker.batch import Batch, Request, RequestOutcome
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import as_api_object, pdb_statuses_of, visible_record_of
@@ -29,13 +33,15 @@ class _PendingRequest:
     request: Request[RequestOutcome]
     about: str | None
     answer: Future[RequestReply]
+    arrival_s: float
 
 
 class RequestBatcher:
     """Accepts requests to `cluster` from any thread. `close` waits until all are answered.
 
     While one transaction is committed, the next requests are collected. A caller gets its answer after the
-    commit. The executor is shared by many clusters, which take turns by transaction.
+    commit. The executor is shared by many clusters, which take turns by transaction. The time
+    that a request may wait for a locked store counts from its arrival, or from the cluster's last write.
     """
 
     def __init__(self, cluster: Cluster, threads: Executor) -> None:
@@ -59,7 +65,7 @@ class RequestBatcher:
         `about` names the object. Two requests for one object never share a transaction, since the second must
         see the version that the first created.
         """
-        pending = _PendingRequest(Request(admit, dry_run, user=user), about, Future())
+        pending = _PendingRequest(Request(admit, dry_run, user=user), about, Future(), time.monotonic())
         with self._changed:
             if self._closed:
                 raise StoreUnavailable("the server is shutting down: try again later")
@@ -98,10 +104,12 @@ class RequestBatcher:
 
     def _execute_and_answer(self, group: list[_PendingRequest]) -> None:
         try:
-            with self._cluster.lock:
-                results = self._cluster.execute_requests([pending.request for pending in group])
-                answers = [self._build_reply(*pair) for pair in zip(group, results, strict=True)]
+            with self._write_turn(group[0]), self._cluster.lock:
+                results, state = self._cluster.commit_requests([pending.request for pending in group])
+                answers = [self._build_reply(state, *pair) for pair in zip(group, results, strict=True)]
         except Exception as error:  # noqa: BLE001 — raised in every caller's thread
+            if isinstance(error, StoreLocked | StoreUnavailable):
+                group += self._take_overdue_requests()
             for pending in group:
                 if pending.answer.set_running_or_notify_cancel():
                     pending.answer.set_exception(error)
@@ -114,25 +122,55 @@ class RequestBatcher:
             else:
                 pending.answer.set_result(answer)
 
+    @contextmanager
+    def _write_turn(self, oldest: _PendingRequest) -> Iterator[None]:
+        """Wait for the cluster's worker. Raises StoreLocked if it still waits for the store in the end."""
+        cluster = self._cluster
+
+        def seconds_left() -> float:
+            return max(self._seconds_left(oldest), 2 * SLACK_S - cluster.lock.offered_for_s)
+
+        if not cluster.write_turn.acquire(seconds_left):
+            raise StoreLocked(f"the store {cluster.log.store.where} is locked, or does not answer: try again")
+        try:
+            with limited_patience(since=max(oldest.arrival_s, cluster.last_write_s)):
+                yield
+        finally:
+            cluster.write_turn.release()
+
+    def _seconds_left(self, pending: _PendingRequest) -> float:
+        timeout_s = self._cluster.log.store.backend.lock_timeout_s
+        return Patience(pending.arrival_s).seconds_left(timeout_s, self._cluster.last_write_s)
+
+    def _take_overdue_requests(self) -> list[_PendingRequest]:
+        overdue = []
+        with self._changed:
+            while self._waiting and self._seconds_left(self._waiting[0]) <= SLACK_S:
+                overdue.append(self._waiting.popleft())
+        return overdue
+
     def _build_reply(
-        self, pending: _PendingRequest, result: RequestOutcome | Exception
+        self, state: State, pending: _PendingRequest, result: RequestOutcome | Exception
     ) -> RequestReply | Exception:
         """Build the reply to one request. An error is returned, not raised, to spare other requests."""
         if isinstance(result, Exception):
             return result
         try:
-            return RequestReply(result, self._render_object(pending, result))
+            return RequestReply(result, self._render_object(state, pending, result))
         except Exception as error:  # noqa: BLE001 — raised in the caller's thread
             return error
 
-    def _render_object(self, pending: _PendingRequest, outcome: RequestOutcome) -> dict[str, Any] | None:
+    def _render_object(
+        self, state: State, pending: _PendingRequest, outcome: RequestOutcome
+    ) -> dict[str, Any] | None:
         if outcome.object is None or pending.request.dry_run:
             return outcome.object
         cluster, kind, key = self._cluster, outcome.kind.name, outcome.key
+        now = cluster.clock.now()
         if outcome.change == "terminating":
-            return cluster.get_object(outcome.kind, key)
-        record = visible_record_of(cluster.state, kind, key)
+            return cluster.get_object(outcome.kind, key, state, now)
+        record = visible_record_of(state, kind, key)
         if record is None:
             return None
-        count = pdb_statuses_of(cluster.state, kind, [key]).get(key)
-        return as_api_object(cluster.record_as_of(record), outcome.object, count)
+        count = pdb_statuses_of(state, kind, [key]).get(key)
+        return as_api_object(cluster.record_as_of(record, state, now), outcome.object, count)

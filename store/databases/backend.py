@@ -28,7 +28,8 @@ class Backend(Protocol):
 
     `reader` is the engine for snapshot reads, `writer` the one for writes. `unlocked_limit` is the most
     events that `write_if_head_unchanged` accepts; 0 if it is unsupported. `clock` is the SQL query for the
-    database's time in microseconds; None if the database uses the local clock.
+    database's time in microseconds; None if the database uses the local clock. `lock_timeout_s` is how long a
+    write waits for a lock.
     """
 
     engine: Engine
@@ -36,11 +37,12 @@ class Backend(Protocol):
     writer: Engine
     unlocked_limit: int
     clock: str | None
+    lock_timeout_s: float
 
     def close(self) -> None: ...
 
     def write_transaction(self) -> AbstractContextManager[Connection]:
-        """Begin a write transaction, waiting for earlier threads if necessary."""
+        """Begin a write transaction, waiting for earlier threads as long as `current_patience` allows."""
         ...
 
     def listen_for_appends(self) -> ChangeConnection:

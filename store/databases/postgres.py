@@ -4,21 +4,25 @@ Each append notifies the store's channel when it commits, and a `AppendListener`
 """
 
 import logging
+import math
 import socket
+import threading
 import time
-from collections.abc import Sequence
-from contextlib import AbstractContextManager, closing
+from collections.abc import Iterator, Sequence
+from contextlib import closing, contextmanager
 from typing import Any, Final
 
 import psycopg
 from sqlalchemy import URL, Connection, Engine, create_engine, event
 from sqlalchemy.exc import DBAPIError, InvalidatePoolError
+from sqlalchemy.exc import TimeoutError as PoolTimeout
 from sqlalchemy.pool import ConnectionPoolEntry
 
 from ganger.domain.events.hash_chain import GENESIS
 from ganger.store import errors
 from ganger.store.change_feed import HEADS_SQL, Positions, wait_until_readable
 from ganger.store.databases.backend import DiskUsage
+from ganger.store.patience import MIN_WAIT_S, SLACK_S, Patience, current_patience
 from ganger.store.requirement_rows import UNMET_REQUIREMENTS, add_requirements
 from ganger.store.retention.stored_lines import compress_rows
 from ganger.store.rows import RowsToWrite, StreamRow
@@ -65,10 +69,15 @@ MIN_COPY_EVENTS = 256
 POOL_SIZE: Final = 8
 """Connections for transactions, opened on demand. A thread waits while all are in use."""
 
+MAX_WRITERS: Final = POOL_SIZE - 2
+"""The other connections stay free for reads, however many writes wait for a lock."""
+
 AUTOCOMMIT_POOL_SIZE: Final = 4
 """Connections for appends that are a single statement."""
 
 POOL_TIMEOUT_S: Final = 10
+
+LOCK_TIMEOUT_S: Final = 12
 
 LIBPQ_DEFAULTS: Final = {
     "fallback_application_name": APPLICATION_NAME,
@@ -82,25 +91,51 @@ LIBPQ_DEFAULTS: Final = {
 
 SESSION_SETTINGS: Final = {
     "idle_in_transaction_session_timeout": "10s",
-    "lock_timeout": "12s",
+    "lock_timeout": f"{LOCK_TIMEOUT_S}s",
+    "statement_timeout": "0",
+    "transaction_timeout": "0",
+    "idle_session_timeout": "0",
     "tcp_keepalives_idle": "5",
     "tcp_keepalives_interval": "5",
     "tcp_keepalives_count": "3",
 }
-"""For the server: how soon it ends the transactions of a process that is paused or gone."""
+"""For the server: how soon it ends the transactions of a process that is paused or gone, and no others."""
 
-_SET_CONFIG: Final = """
+_IS_CHOSEN: Final = "source IN ('client', 'user', 'database', 'database user')"
+
+_SET_CONFIG: Final = f"""
 SELECT set_config(name, wanted.value, %s)
 FROM unnest(%s::text[], %s::text[]) AS wanted (name, value) JOIN pg_settings USING (name)
-WHERE source NOT IN ('client', 'user', 'database', 'database user')
+WHERE CASE name
+    WHEN 'default_transaction_isolation' THEN true
+    WHEN 'client_encoding' THEN setting <> 'UTF8'
+    WHEN 'synchronous_commit' THEN source <> 'client' AND 'off' IN (setting, wanted.value)
+    ELSE NOT {_IS_CHOSEN}
+END
 """
-"""Settings that the URL or the database specifies are not changed."""
+"""A time-out of the URL, the role or the database stays. So does a commit that waits for a standby."""
+
+_PID_AND_LOCK_TIMEOUT: Final = f"""
+SELECT pg_backend_pid(), CASE WHEN {_IS_CHOSEN} THEN setting::int ELSE {LOCK_TIMEOUT_S * 1000} END
+FROM pg_settings WHERE name = 'lock_timeout'
+"""
+
+_LIMIT_STATEMENTS: Final = (
+    "SELECT current_setting('statement_timeout'), set_config('statement_timeout', %s, true)"
+)
+"""Sets the time-out for this transaction, and returns the one from before."""
+
+_CREATE_UTF8: Final = "create another database with `createdb --encoding UTF8 --template template0 NAME`"
 
 _BEHIND_POOLER: Final = "ganger_behind_pooler"
 """Key in the `info` of a connection: whether each of its transactions may get another session."""
 
+_PATIENCE: Final = "ganger_patience"
+"""Key in the `info` of a connection: the Patience of its write transaction."""
+
 _ERRORS: dict[str, tuple[type[errors.StoreError], str]] = {
     "08": (errors.StoreUnavailable, "lost the connection: try again"),
+    "22P05": (errors.StoreError, f"has an encoding that lacks a character: {_CREATE_UTF8}"),
     "25P03": (errors.StoreUnavailable, "ended a transaction that was idle for too long: try again"),
     "25P04": (errors.StoreLocked, "took longer than its transaction timeout allows: try again"),
     "40001": (errors.StoreLocked, "was changed by another process at the same time: try again"),
@@ -109,10 +144,13 @@ _ERRORS: dict[str, tuple[type[errors.StoreError], str]] = {
     "57P": (errors.StoreUnavailable, "closed the connection, perhaps to restart: try again"),
     "58": (errors.StoreUnavailable, "reports a disk error: see the log of the database server"),
     "53100": (errors.StoreFull, "has no space left on its disk: free some space"),
-    "25006": (errors.StoreReadOnly, "is read-only: if it is a standby, connect to the primary server"),
+    "25006": (
+        errors.StoreReadOnly,
+        "is read-only: if it is a standby, connect to the primary server",
+    ),
     "42501": (errors.StoreReadOnly, "denies this user permission: grant the missing privileges"),
     "55P03": (errors.LockTimeout, "is locked by another process: try again"),
-    "57014": (errors.StoreLocked, "took longer than its statement timeout allows: try again"),
+    "57014": (errors.StoreLocked, "is locked, or took longer than its statement timeout allows: try again"),
     "40P01": (errors.LockTimeout, "was in a deadlock with another process: try again"),
     "42P01": (errors.SchemaOutdated, "is missing some of ganger's tables: run `ganger db upgrade`"),
     "XX001": (errors.StoreDamaged, "is damaged: restore it from a backup or an exported log"),
@@ -231,8 +269,22 @@ class PostgreSQL:
 
     def __init__(self, url: URL, *, durable: bool) -> None:
         url = url.update_query_dict({**LIBPQ_DEFAULTS, **url.query})
-        self._settings = SESSION_SETTINGS if durable else {**SESSION_SETTINGS, "synchronous_commit": "off"}
-        self.engine = create_engine(url, pool_size=POOL_SIZE, max_overflow=0, pool_timeout=POOL_TIMEOUT_S)
+        self.lock_timeout_s: float = LOCK_TIMEOUT_S
+        self._writer_slots = threading.Semaphore(MAX_WRITERS)
+        self._settings = {
+            **SESSION_SETTINGS,
+            "default_transaction_isolation": "read committed",  # for the appends that are a single statement
+            "client_encoding": "UTF8",
+            "synchronous_commit": "local" if durable else "off",
+        }
+        # A writer that has waited for the stream's lock must see what the last one has committed.
+        self.engine = create_engine(
+            url,
+            isolation_level="READ COMMITTED",
+            pool_size=POOL_SIZE,
+            max_overflow=0,
+            pool_timeout=POOL_TIMEOUT_S,
+        )
         self.reader: Engine = self.engine.execution_options(isolation_level="REPEATABLE READ")
         self.writer = self.engine
         # A separate pool in autocommit mode: switching it on and off for each append would cost time.
@@ -254,8 +306,19 @@ class PostgreSQL:
         self.engine.dispose()
         self._single.dispose()
 
-    def write_transaction(self) -> AbstractContextManager[Connection]:
-        return self.writer.begin()
+    @contextmanager
+    def write_transaction(self) -> Iterator[Connection]:
+        patience = current_patience()
+        if not self._writer_slots.acquire(timeout=min(self._seconds_left(patience), POOL_TIMEOUT_S)):
+            raise PoolTimeout
+        try:
+            with self.writer.begin() as connection:
+                connection.info[_PATIENCE] = patience
+                if (left_s := self._seconds_left(patience)) < self.lock_timeout_s - SLACK_S:
+                    connection.exec_driver_sql(f"SET LOCAL lock_timeout = {_milliseconds(left_s)}")
+                yield connection
+        finally:
+            self._writer_slots.release()
 
     def listen_for_appends(self) -> AppendListener:
         # Not from a pool: its connections may be broken like the one that this one replaces.
@@ -265,6 +328,15 @@ class PostgreSQL:
         return AppendListener(connection)
 
     def lock_stream(self, connection: Connection, name: str) -> StreamRow:
+        return _select_stream_for_update(connection, name, "SKIP LOCKED") or self._wait_for_stream(
+            connection, name
+        )
+
+    def _wait_for_stream(self, connection: Connection, name: str) -> StreamRow:
+        """`lock_timeout` alone begins again each time that a writer ahead of this one gives up."""
+        left_s = self._seconds_left(connection.info[_PATIENCE])
+        limit = str(_milliseconds(left_s + SLACK_S))
+        before = connection.exec_driver_sql(_LIMIT_STATEMENTS, (limit,)).scalar_one()
         row = _select_stream_for_update(connection, name)
         if row is None:
             connection.exec_driver_sql(
@@ -274,7 +346,11 @@ class PostgreSQL:
             )
             row = _select_stream_for_update(connection, name)
             assert row is not None
+        connection.exec_driver_sql(_LIMIT_STATEMENTS, (before,))
         return row
+
+    def _seconds_left(self, patience: Patience) -> float:
+        return max(patience.seconds_left(self.lock_timeout_s), MIN_WAIT_S)
 
     def object_ids_by_subject(
         self, connection: Connection, stream_id: int, subjects: Sequence[str]
@@ -340,8 +416,11 @@ class PostgreSQL:
         lock may stay in a session. A pooler is detected by a process id that differs from the session's.
         """
         autocommit, connection.autocommit = connection.autocommit, True
-        pooled = connection.execute("SELECT pg_backend_pid()").fetchone() != (connection.info.backend_pid,)
+        [(pid, lock_timeout_ms)] = connection.execute(_PID_AND_LOCK_TIMEOUT)
+        self.lock_timeout_s = lock_timeout_ms / 1000 or math.inf
+        pooled = pid != connection.info.backend_pid
         if pooled:
+            self.unlocked_limit = 0  # a single statement would run with the settings of a shared session
             connection.prepare_threshold = None
         else:
             connection.execute(_SET_CONFIG, self._session_settings_sql_args(local=False))
@@ -360,6 +439,11 @@ class PostgreSQL:
         return local, list(self._settings), list(self._settings.values())
 
 
+def _milliseconds(seconds: float) -> int:
+    """Return the value of a time-out, in which 0 means none."""
+    return 0 if seconds * 1000 >= 2**31 else int(seconds * 1000)
+
+
 def _check_encoding(connection: psycopg.Connection, _record: object) -> None:
     """Raise StoreError for SQL_ASCII, with which psycopg returns bytes instead of text."""
     status, database = connection.info.parameter_status, connection.info.dbname
@@ -369,8 +453,7 @@ def _check_encoding(connection: psycopg.Connection, _record: object) -> None:
         if status("server_encoding") != "SQL_ASCII":
             raise errors.StoreError("PostgreSQL's client_encoding is SQL_ASCII: set it to UTF8 in the URL")
         raise errors.StoreError(
-            f"the database {database!r} has the encoding SQL_ASCII, but ganger needs UTF8:"
-            " create another database with `createdb --encoding UTF8 --template template0 NAME`"
+            f"the database {database!r} has the encoding SQL_ASCII, but ganger needs UTF8: {_CREATE_UTF8}"
         )
 
 
@@ -383,10 +466,10 @@ def _invalidate_pool_if_closed(connection: psycopg.Connection, _record: object, 
         raise InvalidatePoolError
 
 
-def _select_stream_for_update(connection: Connection, name: str) -> StreamRow | None:
+def _select_stream_for_update(connection: Connection, name: str, option: str = "") -> StreamRow | None:
     row = connection.exec_driver_sql(
         "SELECT id, position, hash, at_us, objects, lease_epoch, forgotten, damage"
-        " FROM streams WHERE name = %s FOR UPDATE",
+        f" FROM streams WHERE name = %s FOR UPDATE {option}",
         (name,),
     ).one_or_none()
     return None if row is None else StreamRow(*row)

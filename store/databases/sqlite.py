@@ -29,6 +29,7 @@ from ganger.store.disks import is_disk_full, size_of, unsafe_file_system_of
 from ganger.store.errors import NotAStore, StoreLocked, StoreRemoved
 from ganger.store.fair_lock import FairLock
 from ganger.store.location import ONE_HOST, sqlite_path
+from ganger.store.patience import MIN_WAIT_S, SLACK_S, current_patience
 from ganger.store.requirement_rows import UNMET_REQUIREMENTS
 from ganger.store.retention.stored_lines import compress_rows
 from ganger.store.rows import RowsToWrite, StreamRow
@@ -131,8 +132,12 @@ class WriteQueue:
 
         A thread waits as long as the queue moves. Raises StoreLocked if no write has begun for `timeout_s`.
         """
-        arrival = time.monotonic()
-        if not self._lock.acquire(lambda: max(arrival, self._last_begin) + timeout_s - time.monotonic()):
+        patience, earliest_end = current_patience(), time.monotonic() + MIN_WAIT_S
+
+        def seconds_left() -> float:
+            return max(patience.seconds_left(timeout_s, self._last_begin), earliest_end - time.monotonic())
+
+        if not self._lock.acquire(seconds_left):
             reason = (
                 "is busy with a long write of this process: try again" if self._is_writing else LOCKED_MESSAGE
             )
@@ -141,7 +146,7 @@ class WriteQueue:
             connection = kept.take()
             try:
                 driver = _driver_of(connection)
-                driver.execute("BEGIN IMMEDIATE")
+                _begin_within(driver, max(seconds_left(), MIN_WAIT_S), timeout_s)
                 self._checkpoint_if_due(connection)
                 self._last_begin, self._is_writing = time.monotonic(), True
                 yield connection
@@ -165,6 +170,18 @@ class WriteQueue:
             if size_of(writer.info[_WAL_PATH]) > writer.info[_WAL_LIMIT]:
                 _checkpoint_under_write_lock(writer)
         self._writes_until_check -= 1
+
+
+def _begin_within(driver: sqlite3.Connection, wait_s: float, timeout_s: float) -> None:
+    """Lock the file. Wait for `wait_s`, in place of the connection's `timeout_s`."""
+    if wait_s > timeout_s - SLACK_S:
+        driver.execute("BEGIN IMMEDIATE")
+        return
+    driver.execute(f"PRAGMA busy_timeout = {round(wait_s * 1000)}")
+    try:
+        driver.execute("BEGIN IMMEDIATE")
+    finally:
+        driver.execute(f"PRAGMA busy_timeout = {round(timeout_s * 1000)}")
 
 
 def _checkpoint_under_write_lock(writer: Connection) -> None:
@@ -268,7 +285,7 @@ class SQLite:
     def __init__(self, url: URL, *, durable: bool, read_only: bool = False) -> None:
         path = sqlite_path(url)
         self._where = url.database or ""
-        self._timeout_s = float(str(url.query.get("timeout", BUSY_TIMEOUT_S)))
+        self.lock_timeout_s = float(str(url.query.get("timeout", BUSY_TIMEOUT_S)))
         self._write_queue = _write_queue_of(self._where)
         self._path, self._read_only = path and path.resolve(), read_only
         is_lasting = durable and not read_only
@@ -290,7 +307,7 @@ class SQLite:
         self.engine = create_engine(
             url,
             # sqlite3 does not begin transactions itself: `_begin_transaction` does, with the right kind.
-            connect_args={"isolation_level": None, "timeout": self._timeout_s},
+            connect_args={"isolation_level": None, "timeout": self.lock_timeout_s},
             pool_size=8,
             max_overflow=56,
         )
@@ -307,6 +324,8 @@ class SQLite:
                 connection.execute(f"PRAGMA synchronous = {synchronous}")  # this reads the schema
             except UnicodeDecodeError as error:  # SQLite's message quotes the damaged part of the schema
                 raise sqlite3.DatabaseError(f"{_NOT_UTF8}: {error}") from error
+            # On macOS, a plain fsync leaves the data in the drive's cache. Other systems ignore this.
+            connection.execute("PRAGMA fullfsync = ON")
             connection.execute("PRAGMA foreign_keys = ON")
             # Some builds zero each freed page, so that a prune would need as much space as it frees.
             connection.execute("PRAGMA secure_delete = FAST")
@@ -329,7 +348,7 @@ class SQLite:
 
     @contextmanager
     def write_transaction(self) -> Iterator[Connection]:
-        with self._write_queue.write_transaction(self._kept, self._where, self._timeout_s) as connection:
+        with self._write_queue.write_transaction(self._kept, self._where, self.lock_timeout_s) as connection:
             if self.reserve is not None:
                 self.reserve.limit_growth(_driver_of(connection))
             yield connection
@@ -343,7 +362,7 @@ class SQLite:
     def _checkpoint_and_reserve(self) -> bool:
         """Return False if it should be tried again. The writes are committed, so a failure is only logged."""
         try:
-            with self._write_queue.write_transaction(self._kept, self._where, self._timeout_s) as writer:
+            with self._write_queue.write_transaction(self._kept, self._where, self.lock_timeout_s) as writer:
                 is_copied = _copy_wal_into_file(writer)
         except (errors.StoreError, sqlite3.Error, SQLAlchemyError) as error:
             cause = getattr(error, "orig", error)

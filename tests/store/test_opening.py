@@ -65,12 +65,20 @@ def test_sqlite_store_uses_wal_full_sync_and_the_expected_pragmas(sqlite_path: P
     with store.read_transaction() as connection:
         settings = {
             name: connection.exec_driver_sql(f"PRAGMA {name}").scalar()
-            for name in ("journal_mode", "synchronous", "foreign_keys", "busy_timeout", "page_size")
+            for name in (
+                "journal_mode",
+                "synchronous",
+                "fullfsync",
+                "foreign_keys",
+                "busy_timeout",
+                "page_size",
+            )
         }
     store.close()
     assert settings == {
         "journal_mode": "wal",
         "synchronous": 2,  # FULL
+        "fullfsync": 1,
         "foreign_keys": 1,
         "busy_timeout": 5000,
         "page_size": PAGE_SIZE,

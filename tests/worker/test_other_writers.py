@@ -1,5 +1,7 @@
 """The worker and the requests of one process make progress, however fast another process writes."""
 
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from itertools import count
 
 import pytest
@@ -73,6 +75,13 @@ def test_a_kubelet_that_always_has_work_leaves_the_scheduler_its_turn(sqlite_sto
     assert cluster.state.pods["default/a-0"].node == "n"
 
 
+@pytest.fixture
+def other(postgres_store):
+    """The cluster as another process has it."""
+    with closing(postgres_store.open_writable_twin()) as store:
+        yield open_cluster(store)
+
+
 def end_connection_of_lock(store):
     with store.engine.begin() as connection:
         connection.exec_driver_sql(
@@ -96,8 +105,8 @@ def test_a_slow_decision_that_is_still_valid_is_not_made_again(sqlite_store, mon
     assert (cluster.state.pods["default/a-0"].node, next(names)) == ("n", 1)
 
 
-def test_a_lock_that_is_lost_with_a_single_decision_is_no_error(postgres_store, monkeypatch):
-    cluster, other = open_cluster(postgres_store), open_cluster(postgres_store)
+def test_a_lock_that_is_lost_with_a_single_decision_is_no_error(postgres_store, other, monkeypatch):
+    cluster = open_cluster(postgres_store)
     cluster.apply([node("n", cpu="8"), *gang("a")])
     decide, cpus = cycle_worker.decide, count(100)
 
@@ -114,15 +123,16 @@ def test_a_lock_that_is_lost_with_a_single_decision_is_no_error(postgres_store, 
     assert cluster.state.pods["default/a-0"].node == "n"
 
 
-def test_a_decision_that_outlasts_the_lock_is_committed_without_it(postgres_store, monkeypatch):
-    cluster, other = open_cluster(postgres_store), open_cluster(postgres_store)
+def test_a_decision_that_outlasts_the_lock_is_committed_without_it(postgres_store, other, monkeypatch):
+    cluster = open_cluster(postgres_store)
     cluster.apply([node("n", cpu="8"), *gang("a"), *gang("b")])
     decide, names = cycle_worker.decide, count()
 
     def decide_slowly(state, now):
         end_connection_of_lock(postgres_store)
         other.apply([node(f"small-{next(names)}", cpu="1m")])
-        cluster.log.head()  # as any reader does, which must not look as if the store went back
+        with ThreadPoolExecutor(1) as reader:  # its read must not look as if the store went back
+            reader.submit(cluster.log.head).result()
         return decide(state, now)
 
     monkeypatch.setattr(cycle_worker, "decide", decide_slowly)
