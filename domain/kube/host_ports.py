@@ -1,6 +1,7 @@
 """Host ports: ports of a node that one Pod uses alone."""
 
-from collections.abc import Iterable, Sequence
+from bisect import bisect_left
+from collections.abc import Collection, Iterable, Sequence
 
 import msgspec
 
@@ -17,12 +18,27 @@ class HostPort(msgspec.Struct, frozen=True, gc=False, array_like=True, order=Tru
 
 def ports_conflict(ports: Iterable[HostPort], others: Sequence[HostPort]) -> bool:
     """Whether two lists of host ports share a port and protocol on the same or a wildcard address."""
-    return any(
-        (one.protocol, one.port) == (other.protocol, other.port)
-        and (one.address == other.address or ANY_ADDRESS in (one.address, other.address))
-        for one in ports
-        for other in others
-    )
+    if not others:
+        return False
+    wanted = _addresses_by_port(ports)
+    return any(_overlaps(other.address, wanted.get((other.protocol, other.port), ())) for other in others)
+
+
+def conflicts_with_sorted(port: HostPort, others: Sequence[HostPort]) -> bool:
+    """Like `ports_conflict`, for one port. It does not walk through the ports with other numbers."""
+    start, end = (bisect_left(others, HostPort(port.protocol, port.port + step, "")) for step in (0, 1))
+    return ports_conflict([port], others[start:end])
+
+
+def _addresses_by_port(ports: Iterable[HostPort]) -> dict[tuple[str, int], set[str]]:
+    addresses: dict[tuple[str, int], set[str]] = {}
+    for each in ports:
+        addresses.setdefault((each.protocol, each.port), set()).add(each.address)
+    return addresses
+
+
+def _overlaps(address: str, others: Collection[str]) -> bool:
+    return bool(others) and (address == ANY_ADDRESS or address in others or ANY_ADDRESS in others)
 
 
 class HostPorts:
@@ -49,9 +65,9 @@ class HostPorts:
     def conflicting_nodes(self, ports: Iterable[HostPort]) -> set[str]:
         return {
             node
-            for wanted in ports
-            for node, address in self._takers.get((wanted.protocol, wanted.port), ())
-            if wanted.address == address or ANY_ADDRESS in (wanted.address, address)
+            for port, wanted in _addresses_by_port(ports).items()
+            for node, address in self._takers.get(port, ())
+            if _overlaps(address, wanted)
         }
 
     def copy(self) -> "HostPorts":

@@ -1,7 +1,8 @@
 """Node selector terms and label selectors."""
 
 import re
-from collections.abc import Iterable, Mapping
+from bisect import bisect_left
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, TypeAlias
 
 import msgspec
@@ -73,6 +74,16 @@ def sorted_unique_requirements(requirements: Iterable[Requirement]) -> tuple[Req
 def selects_labels(selector: LabelSelector, labels: Mapping[str, str]) -> bool:
     """Whether an object with `labels` is selected. Source: k8s.io/apimachinery, labels.Requirement."""
     return selector is not None and all(_is_requirement_met(one, labels.get(one.key)) for one in selector)
+
+
+def selects_sorted_labels(selector: LabelSelector, labels: Sequence[tuple[str, str]]) -> bool:
+    """Like `selects_labels`, for pairs that are sorted by key. It does not walk through them."""
+    for one in selector or ():
+        place = bisect_left(labels, (one.key,))
+        value = labels[place][1] if place < len(labels) and labels[place][0] == one.key else None
+        if not _is_requirement_met(one, value):
+            return False
+    return selector is not None
 
 
 def selects_node(terms: Iterable[SelectorTerm], name: str, labels: Mapping[str, str]) -> bool:

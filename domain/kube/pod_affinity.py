@@ -16,6 +16,7 @@ from ganger.domain.kube.node_selectors import (
     equals_requirement,
     parse_selector,
     selects_labels,
+    selects_sorted_labels,
     sorted_unique_requirements,
 )
 
@@ -59,7 +60,7 @@ class PodTerms(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=T
 class Peer(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=True, cache_hash=True):
     """A Pod's namespace, labels and affinity terms: all that affinity and spread rules need to know of it.
 
-    `leaving` is whether it is being deleted; spread constraints do not count such Pods.
+    `labels` are sorted. `leaving` is whether it is being deleted; spread constraints do not count such Pods.
     """
 
     namespace: str
@@ -120,8 +121,8 @@ def spread_constraints_of(spec: Mapping[str, Any], labels: Mapping[str, str]) ->
 
 
 def term_selects_peer(term: PodTerm, peer: Peer, namespaces: Namespaces) -> bool:
-    return _selects_namespace(term, peer.namespace, namespaces) and selects_labels(
-        term.selector, dict(peer.labels)
+    return _selects_namespace(term, peer.namespace, namespaces) and selects_sorted_labels(
+        term.selector, peer.labels
     )
 
 
@@ -133,7 +134,7 @@ def counts_for_spread(constraint: SpreadConstraint, namespace: str, peer: Peer) 
     """
     if not constraint.selector or peer.leaving or peer.namespace != namespace:
         return False
-    return selects_labels(constraint.selector, dict(peer.labels))
+    return selects_sorted_labels(constraint.selector, peer.labels)
 
 
 def _selects_namespace(term: PodTerm, namespace: str, namespaces: Namespaces) -> bool:

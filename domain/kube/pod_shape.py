@@ -28,6 +28,7 @@ from ganger.domain.kube.resources import (
     PODS,
     Amount,
     effective_requests,
+    find_amount,
     is_sidecar,
     to_int64_or_text,
 )
@@ -77,7 +78,7 @@ class PodShape(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=T
 
     def requested(self, resource: str) -> int:
         """Return the request of one such Pod for `resource`, in base units."""
-        return int(dict(self.requests).get(resource, 0))
+        return int(find_amount(self.requests, resource) or 0)
 
     @property
     def labels(self) -> dict[str, str]:

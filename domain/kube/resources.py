@@ -3,7 +3,8 @@
 Amounts are whole numbers without an upper limit: cpu in millicores, all others in their own unit.
 """
 
-from collections.abc import Iterable, Mapping
+from bisect import bisect_left
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, TypeAlias
 
 from ganger.domain.kube.quantities import Number, canonical_quantity, to_milli
@@ -36,6 +37,20 @@ Quantities: TypeAlias = Mapping[str, Number]
 
 def to_int64_or_text(amount: int) -> Amount:
     return amount if amount <= _LARGEST_INTEGER else str(amount)
+
+
+def find_amount(amounts: Sequence[tuple[str, Amount]], resource: str) -> Amount | None:
+    """Look up a resource. That is quick if `amounts` has it and is sorted, as a Pod's own requests are."""
+    place = bisect_left(amounts, (resource,))
+    if place < len(amounts) and amounts[place][0] == resource:
+        return amounts[place][1]
+    return dict(amounts).get(resource)
+
+
+def resource_in_insufficient_text(text: str) -> str | None:
+    """The inverse of `insufficient_text`; None for another text."""
+    names = (text.removeprefix("Insufficient "), PODS)
+    return next((name for name in names if insufficient_text(name) == text), None)
 
 
 def insufficient_text(resource: str) -> str:

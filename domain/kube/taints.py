@@ -1,7 +1,8 @@
 """Taints and tolerations, and whether a taint reports a fault of its node or device."""
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
+from itertools import chain
 from typing import Any, Final
 
 import msgspec
@@ -80,6 +81,19 @@ def parse_toleration(manifest: Mapping[str, Any]) -> Toleration:
 def is_taint_tolerated(taint: Taint, tolerations: Iterable[Toleration]) -> bool:
     """Whether one of `tolerations` covers `taint`. Source: Kubernetes, Toleration.ToleratesTaint."""
     return any(_tolerates(toleration, taint) for toleration in tolerations)
+
+
+def untolerated_among(taints: Sequence[Taint], tolerations: Iterable[Toleration]) -> list[Taint]:
+    """Return the `taints` that none of `tolerations` covers, in time that is linear in both."""
+    if not taints:
+        return []
+    by_key: dict[str, list[Toleration]] = {}
+    for toleration in tolerations:
+        by_key.setdefault(toleration.key, []).append(toleration)
+    for_any_key = by_key.get("", ())
+    return [
+        each for each in taints if not is_taint_tolerated(each, chain(for_any_key, by_key.get(each.key, ())))
+    ]
 
 
 def _tolerates(toleration: Toleration, taint: Taint) -> bool:

@@ -10,7 +10,7 @@ import numpy as np
 
 from ganger.domain.kube.node_selectors import NODE_NAME_FIELD, Requirement, SelectorTerm, is_greater_as_int64
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.taints import NO_EXECUTE, NO_SCHEDULE, Taint, is_taint_tolerated
+from ganger.domain.kube.taints import NO_EXECUTE, NO_SCHEDULE, Taint, untolerated_among
 from ganger.domain.nodes.node_columns import Mask, NodeColumns
 
 
@@ -38,8 +38,7 @@ def nodes_matching_any_term(columns: NodeColumns, terms: tuple[SelectorTerm, ...
 
 def has_untolerated_taint(taints: tuple[Taint, ...], shape: PodShape) -> bool:
     return any(
-        taint.effect in (NO_SCHEDULE, NO_EXECUTE) and not is_taint_tolerated(taint, shape.tolerations)
-        for taint in taints
+        taint.effect in (NO_SCHEDULE, NO_EXECUTE) for taint in untolerated_among(taints, shape.tolerations)
     )
 
 

@@ -223,11 +223,9 @@ class TopologyCounts:
 
         Return whether any such rule counts it.
         """
-        tallies = [
-            tally
-            for tally, _ in self._count_increments_for_pod(peer)
-            if tally in self.avoided or tally in self.repelled.values()
-        ]
+        increments = self._count_increments_for_pod(peer)  # first, since it can add to `repelled`
+        ruling_out = {*self.avoided, *self.repelled.values()}
+        tallies = [tally for tally, _ in increments if tally in ruling_out]
         for index, spread in enumerate(self.hard):
             if counts_for_spread(spread.constraint, self._peer.namespace, peer):
                 tallies.append(spread.nominated or spread.tally.empty_copy())
@@ -318,14 +316,19 @@ def _build_spread_counts(
     keyed = np.ones(len(columns), dtype=np.bool_)
     for constraint in constraints:
         keyed &= columns.labels(constraint.topology_key).codes >= 0
+    selected = tolerated = keyed
+    if any(constraint.honors_affinity for constraint in constraints):
+        selected = nodes_selected_by_pod(columns, shape)
+    if any(constraint.honors_taints for constraint in constraints):
+        tolerated = ~nodes_with_untolerated_taint(columns, shape)
     tallies = []
     for constraint in constraints:
         values, codes = columns.labels(constraint.topology_key)
         counted = keyed.copy()
         if constraint.honors_affinity:
-            counted &= nodes_selected_by_pod(columns, shape)
+            counted &= selected
         if constraint.honors_taints:
-            counted &= ~nodes_with_untolerated_taint(columns, shape)
+            counted &= tolerated
         if not constraint.hard and constraint.topology_key == HOSTNAME:
             tally = DomainCounts(np.where(codes >= 0, np.arange(len(columns)), -1), len(columns))
         else:

@@ -19,6 +19,7 @@ from ganger.domain.kube.taints import (
     is_safe_to_tolerate,
     is_taint_tolerated,
     parse_taint,
+    untolerated_among,
 )
 from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.nodes.eligibility import fits_if_empty
@@ -160,10 +161,8 @@ def _is_fault_taint(taint: Taint) -> bool:
 
 def is_tolerated_after_repair(node: NodeFacts, tolerations: Sequence[Toleration]) -> bool:
     """Return True if `tolerations` cover the node's taints, apart from cordon and fault taints."""
-    staying = (taint for taint in node.taints if taint.key != CORDON.key and not _is_fault_taint(taint))
-    return all(
-        taint.effect == PREFER_NO_SCHEDULE or is_taint_tolerated(taint, tolerations) for taint in staying
-    )
+    staying = [taint for taint in node.taints if taint.key != CORDON.key and not _is_fault_taint(taint)]
+    return all(taint.effect == PREFER_NO_SCHEDULE for taint in untolerated_among(staying, tolerations))
 
 
 def repair_and_uncordon_remedy(nodes: Sequence[NodeFacts]) -> Remedy:
@@ -235,7 +234,7 @@ def _repels_waiting_pod(context: SearchContext, taint: Taint) -> bool:
 
 def _toleration_remedy(taints: Sequence[Taint], waiting: Sequence[Pod]) -> Remedy:
     def untolerated_taints(pod: Pod) -> list[Taint]:
-        return [taint for taint in taints if not is_taint_tolerated(taint, pod.spec.shape.tolerations)]
+        return untolerated_among(taints, pod.spec.shape.tolerations)
 
     def add_tolerations(missing: Sequence[Taint], manifest: Manifest) -> None:
         for taint in missing:

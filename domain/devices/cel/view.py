@@ -77,7 +77,7 @@ def _parse_scalar(kind: str, value: Value) -> Value:
     if type(value) is not _CLASSES[kind] or (kind == "int" and value not in INT_RANGE):
         raise SelectorRuntimeError("unsupported attribute value")
     try:
-        return parse_semver(value) if kind == "version" else value
+        return parse_semver(str(value)) if kind == "version" else value
     except SelectorRuntimeError as error:
         raise SelectorRuntimeError(f"parse semantic version: {error}") from None
 

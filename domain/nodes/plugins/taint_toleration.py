@@ -15,7 +15,7 @@ from ganger.domain.kube.taints import (
     Taint,
     Toleration,
     format_taint,
-    is_taint_tolerated,
+    untolerated_among,
 )
 from ganger.domain.kube.wording import compress_names, first_few
 from ganger.domain.nodes.node_columns import Mask, NodeColumns, Points
@@ -53,10 +53,8 @@ class TaintToleration(NodeFilter, FactsScore):
         """Count the PreferNoSchedule taints of each node that the Pod does not tolerate."""
 
         def count_untolerated(taints: tuple[Taint, ...]) -> int:
-            return sum(
-                taint.effect == PREFER_NO_SCHEDULE and not is_taint_tolerated(taint, shape.tolerations)
-                for taint in taints
-            )
+            preferring = [taint for taint in taints if taint.effect == PREFER_NO_SCHEDULE]
+            return len(untolerated_among(preferring, shape.tolerations))
 
         return columns.map_taints(count_untolerated, np.int64)
 
@@ -69,8 +67,8 @@ class TaintToleration(NodeFilter, FactsScore):
         """Describe the taints that the Pod does not tolerate, those of most nodes first."""
         nodes: dict[Taint, list[str]] = {}
         for node in cluster.nodes:
-            for taint in node.taints:
-                if taint.effect != PREFER_NO_SCHEDULE and not is_taint_tolerated(taint, shape.tolerations):
+            for taint in untolerated_among(node.taints, shape.tolerations):
+                if taint.effect != PREFER_NO_SCHEDULE:
                     nodes.setdefault(taint, []).append(node.name)
         most_first = sorted(nodes.items(), key=lambda item: (-len(item[1]), item[0]))
         for taint, names in most_first[:_MAX_LISTED]:
@@ -85,10 +83,8 @@ def describe_untolerated_taints(node: NodeFacts, tolerations: Sequence[Toleratio
     """Describe the untolerated taints of `node`, ignoring that of a cordon; None if there are none."""
     keys = {
         taint.key: taint
-        for taint in node.taints
-        if taint.effect != PREFER_NO_SCHEDULE
-        and not is_taint_tolerated(taint, tolerations)
-        and not (node.unschedulable and taint.key == CORDON_KEY)
+        for taint in untolerated_among(node.taints, tolerations)
+        if taint.effect != PREFER_NO_SCHEDULE and not (node.unschedulable and taint.key == CORDON_KEY)
     }
     for key, text in _NOT_READY.items():
         if keys.keys() == {key}:

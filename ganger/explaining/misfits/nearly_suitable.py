@@ -121,10 +121,7 @@ class NodeSuitability:
         """
         own, usage = self.refused_nodes_by_filter[reason.filter], self._usage
         alone = sum(mask.astype(np.int64) for mask in self.refused_nodes_by_filter.values()) == own
-        free, empty = (
-            self._count_fitting_per_node(usage.free),
-            self._count_fitting_per_node(usage.allocatable.__getitem__),
-        )
+        free, empty = self._fitting_now_and_if_empty
         if reason.filter == NodeResourcesFit.name:
             is_one_each = self._shape.host_ports or relevant_topology_counts(usage, self._shape) is not None
             return int((empty - free)[alone & own if is_one_each else alone].sum())
@@ -133,6 +130,13 @@ class NodeSuitability:
         if reason.filter != NodeUnschedulable.name:
             free = free * ~(self.gpu_nodes_not_meant & ~self.allowed)
         return int(free[alone & own].sum()) + max(reason.count - int(own.sum()), 0)
+
+    @cached_property
+    def _fitting_now_and_if_empty(self) -> tuple[AmountArray, AmountArray]:
+        return (
+            self._count_fitting_per_node(self._usage.free),
+            self._count_fitting_per_node(self._usage.allocatable.__getitem__),
+        )
 
     @cached_property
     def gpu_nodes_not_meant(self) -> Mask:

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from ganger.domain.events import NodeReason, ResourceFinding, ShapeFinding
 from ganger.domain.kube.phrase import Phrase, Ref, phrase
 from ganger.domain.kube.readable_amounts import format_amount_pair, gpus_first_key
-from ganger.domain.kube.resources import PODS, insufficient_text
+from ganger.domain.kube.resources import PODS, find_amount, insufficient_text, resource_in_insufficient_text
 from ganger.domain.kube.wording import by_count, compress_names, first_few
 from ganger.domain.nodes.plugins.plugin import NodeFilter
 from ganger.domain.nodes.plugins.registry import filter_named
@@ -307,4 +307,5 @@ def _reason_sort_key(shape: ShapeFinding, reason: NodeReason) -> tuple[int, tupl
 
 
 def lacking_resource_of(shape: ShapeFinding, reason: NodeReason) -> str | None:
-    return next((name for name, _ in shape.requests if insufficient_text(name) == reason.reason), None)
+    name = resource_in_insufficient_text(reason.reason)
+    return None if name is None or find_amount(shape.requests, name) is None else name

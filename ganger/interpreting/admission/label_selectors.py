@@ -49,8 +49,14 @@ def make_in_set_predicate(values: frozenset[str], wanted: bool) -> ValueTest:
 
 def _split_requirements(text: str) -> Iterator[str]:
     """The requirements of a label selector, split at commas outside of parentheses."""
-    if text.strip():
-        yield from re.split(r",(?![^(]*\))", text)
+    if not text.strip():
+        return
+    start = 0
+    for mark in re.finditer(r"\([^()]*\)|,", text):
+        if mark[0] == ",":
+            yield text[start : mark.start()]
+            start = mark.end()
+    yield text[start:]
 
 
 def _parse_requirement(part: str) -> SelectorRequirement:

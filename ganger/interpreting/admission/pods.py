@@ -32,6 +32,7 @@ from ganger.interpreting.admission.claims.checks import (
     Faults,
     duplicate_faults,
     items_with_paths,
+    max_items_faults,
     optional_name_faults,
     required_name_faults,
 )
@@ -43,6 +44,9 @@ DEFAULT_GRACE_SECONDS = 30
 PREEMPTION_POLICIES = (PREEMPT_LOWER, "Never")
 
 MAX_INT32 = 2**31 - 1
+
+MAX_CLAIMS = 256
+"""Most claims of a Pod for volumes, and for devices. Each change of one makes the scheduler check all."""
 
 _RESTART_POLICIES = ("Always", "OnFailure", "Never")
 _PROTOCOLS = ("SCTP", "TCP", "UDP")
@@ -373,6 +377,17 @@ def _drop_node_affinity(fixed: dict[str, Any]) -> None:
 
 
 # Validates the volumes and resource claims of a Pod.
+
+
+def claim_count_faults(pod: Pod) -> Faults:
+    """Check a limit of ganger's own, which only new Pods must meet."""
+    spec = pod.ensured_spec
+    volumes = [each for each in spec.volumes or () if each.persistent_volume_claim or each.ephemeral]
+    if len(volumes) > MAX_CLAIMS:
+        yield faults.forbidden(
+            "spec.volumes", f"at most {MAX_CLAIMS} volumes may have a claim, got {len(volumes)}"
+        )
+    yield from max_items_faults("spec.resourceClaims", spec.resource_claims, MAX_CLAIMS)
 
 
 def _pod_volume_faults(spec: PodSpec) -> Faults:

@@ -142,6 +142,7 @@ RULES: Mapping[str, KindRules[Any]] = {
         update_faults=pods.pod_update_faults,
         set_defaults=pods.set_defaults,
         admit=_resolve_pod_priority,
+        admit_among=lambda _, pod: pods.claim_count_faults(pod),
         keep=_preserve_priority_and_node,
         observed=True,
     ),

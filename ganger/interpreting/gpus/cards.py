@@ -12,7 +12,13 @@ import msgspec
 from ganger.domain.kube.gpu_names import is_accelerator, is_gpu
 from ganger.domain.kube.node_selectors import SelectorTerm, selects_node
 from ganger.domain.kube.resources import Amount
-from ganger.domain.kube.taints import PREFER_NO_SCHEDULE, Taint, Toleration, is_taint_tolerated, parse_int64
+from ganger.domain.kube.taints import (
+    PREFER_NO_SCHEDULE,
+    Taint,
+    Toleration,
+    parse_int64,
+    untolerated_among,
+)
 
 Gpus: TypeAlias = int
 """A number of GPUs, in units of 1/CARD. Sums of shares are exact, and equal on every machine."""
@@ -222,7 +228,7 @@ class GpuNeed(msgspec.Struct, frozen=True, gc=False, array_like=True, cache_hash
             return False
         tolerations = self.tolerations
         return tolerations is None or all(
-            each.effect == PREFER_NO_SCHEDULE or is_taint_tolerated(each, tolerations) for each in taints
+            each.effect == PREFER_NO_SCHEDULE for each in untolerated_among(tuple(taints), tolerations)
         )
 
     def label_keys(self) -> Iterator[str]:

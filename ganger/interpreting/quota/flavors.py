@@ -23,7 +23,7 @@ from typing import TypeAlias
 from msgspec import structs
 
 from ganger.domain.kube.node_selectors import selects_labels
-from ganger.domain.kube.taints import is_taint_tolerated
+from ganger.domain.kube.taints import untolerated_among
 from ganger.interpreting.quota.answers import FitGrade, FlavorGrade, ResourceGrade
 from ganger.interpreting.quota.draft import QuotaDraft
 from ganger.interpreting.quota.fair_preemption import fair_sharing_victims
@@ -171,10 +171,8 @@ class FlavorSearch:
         out = FlavorGrade(pod_set=pod_set.name, flavor=flavor.name, grade=FitGrade.NO)
         if self._has_topology_mismatch(pod_set, flavor, asked):
             return structs.replace(out, out="topology")
-        for taint in flavor.node_taints:
-            if taint.effect != "PreferNoSchedule" and not is_taint_tolerated(
-                taint, pod_set.tolerations + flavor.tolerations
-            ):
+        for taint in untolerated_among(flavor.node_taints, pod_set.tolerations + flavor.tolerations):
+            if taint.effect != "PreferNoSchedule":
                 return structs.replace(out, out="taint", taint=taint)
         labels = flavor.node_labels
         if any(labels.get(key, value) != value for key, value in pod_set.node_selector.items()):

@@ -19,7 +19,7 @@ from ganger.domain.kube.taints import (
     PREFER_NO_SCHEDULE,
     Taint,
     format_taint,
-    is_taint_tolerated,
+    untolerated_among,
 )
 from ganger.domain.kube.times import SECOND
 from ganger.domain.nodes.node_columns import NodeColumns
@@ -72,9 +72,9 @@ class _JobNeeds:
         taints = (*node.taints, CORDON) if node.unschedulable else node.taints
         return frozenset(
             taint
-            for taint in taints
             for shape in self._pod_counts
-            if taint.effect != PREFER_NO_SCHEDULE and not is_taint_tolerated(taint, shape.tolerations)
+            for taint in untolerated_among(taints, shape.tolerations)
+            if taint.effect != PREFER_NO_SCHEDULE
         )
 
     def merits_of_its_kind(self, node: NodeFacts, taken: Mapping[str, int]) -> Counter[Hashable]:

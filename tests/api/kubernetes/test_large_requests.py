@@ -11,6 +11,7 @@ from ganger.api.kubernetes.patches import JSON_PATCH, MERGE_PATCH, STRATEGIC_MER
 from ganger.api.kubernetes.strategic_merge import MAX_SAME_KEY
 from ganger.domain.errors import AlreadyExists, FieldError, Invalid
 from ganger.domain.kube.kinds import POD
+from ganger.domain.nodes.plugins import installed
 from ganger.interpreting.admission import faults
 from ganger.interpreting.admission.api_types.core import Pod
 from ganger.interpreting.admission.api_types.go_types import WrongTypes
@@ -68,6 +69,14 @@ def test_validation_stops_at_the_errors_that_it_reports(
     reply = api.client.post(path, json=manifest)
     assert len(reply.json()["details"]["causes"]) == faults.MAX_ERRORS + 1
     assert len(error_threads) < faults.MAX_ERRORS + 10
+
+
+def test_validation_of_a_configuration_stops_at_the_errors_that_it_reports(api, monkeypatch):
+    looked_for = []
+    monkeypatch.setattr(installed, "_LOADERS", [looked_for.append])
+    plugins = {"score": {"enabled": [{"name": name} for name in BAD_NAMES]}}
+    assert api.client.put("/ganger/v1/config", json={"profiles": [{"plugins": plugins}]}).status_code == 422
+    assert len(looked_for) == faults.MAX_ERRORS + 1
 
 
 def test_errors_that_repeat_a_long_text_stop_early(api: Api) -> None:

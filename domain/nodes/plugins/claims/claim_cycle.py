@@ -68,9 +68,10 @@ class Claimant(NamedTuple):
         Entries whose claim is not created yet are left out.
         """
         names: dict[str, str | None] = {}
+        own = dict(self.generated)
+        with_shared = own if self.group is None else dict(self.group.generated) | own
         for entry in self.entries:
-            owner = self.group if self.group is not None and entry in self.group.entries else self
-            made = dict((*owner.generated, *self.generated))
+            made = with_shared if self.group is not None and entry in self.group.entries else own
             if entry.claim or entry.name in made:
                 names[entry.name] = entry.claim or made.get(entry.name)
         return names

@@ -57,10 +57,13 @@ class _RestrictionsCycle(VolumeUsersCycle[ExclusiveUse]):
 
 def disk_conflicts(disks: Iterable[InlineDisk], pods: Mapping[str, VolumeNeeds]) -> list[tuple[str, str]]:
     """Return (disk name, Pod key) for each given disk that another Pod uses, unless both only read."""
+    users: dict[str, list[tuple[str, InlineDisk]]] = {}
+    for key, needs in pods.items():
+        for other in needs.disks:
+            users.setdefault(other.name, []).append((key, other))
     return [
         (disk.name, key)
         for disk in disks
-        for key, needs in pods.items()
-        for other in needs.disks
-        if disk.name == other.name and not (disk.read_only and other.read_only)
+        for key, other in users.get(disk.name, ())
+        if not (disk.read_only and other.read_only)
     ]

@@ -130,7 +130,9 @@ class _ConfigParser:
 
     def parse_profile(self, read: KubeSchedulerProfile, path: str) -> Profile:
         plugins = read.plugins or Plugins()
-        self.found += plugin_faults(plugins, f"{path}.plugins")
+        if wrong := faults.faults_to_report(plugin_faults(plugins, f"{path}.plugins")):
+            self.found += wrong
+            plugins = Plugins()  # each unknown name would be looked for among the installed packages again
         self.notes += placement_weight_notes(plugins)
         fields: Fields = {}
         seen = set()

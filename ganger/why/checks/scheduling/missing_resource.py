@@ -2,6 +2,8 @@
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from difflib import get_close_matches
+from functools import cache
+from itertools import islice
 from typing import Final, NamedTuple
 
 from ganger.domain.devices.device_objects import CLASS_RESOURCE_PREFIX
@@ -42,6 +44,9 @@ _ANNOTATION: Final = "gpu-memory"
 _LABEL: Final = "nvidia.com/gpu.memory"
 _MIB: Final = 2**20
 
+_MAX_RESOURCES = 20
+"""Most missing resources that are reported for one job. Each is compared with all that nodes offer."""
+
 
 class _ResourceFault(NamedTuple):
     code: str
@@ -73,8 +78,12 @@ class MissingResourceCheck(Check):
     )
 
     def run(self, case: Case) -> Iterator[Finding]:
+        return islice(self._findings(case), _MAX_RESOURCES)
+
+    def _findings(self, case: Case) -> Iterator[Finding]:
         if not case.state.node_records:
             return
+        totals = cache(case.state.nodes.allocatable_and_used_totals)
         reported = set(() if case.unit is None else case.unit.reported.resources_left_to_extender)
         for unplaced in unplaced_pods(case):
             asked = {name for spec in {pod.spec for pod in unplaced.pods} for name, _ in spec.shape.requests}
@@ -85,7 +94,7 @@ class MissingResourceCheck(Check):
                 ):
                     continue
                 pods = [pod for pod in unplaced.pods if pod.spec.shape.requested(resource)]
-                lack = self._diagnose_resource(case, resource, pods)
+                lack = self._diagnose_resource(case, resource, pods, totals())
                 if lack is None or not _job_needs_these_pods(case, pods):
                     continue
                 reported.add(resource)
@@ -99,8 +108,9 @@ class MissingResourceCheck(Check):
                 )
                 yield finding if lack.shortage is None else finding.with_shortage(lack.shortage)
 
-    def _diagnose_resource(self, case: Case, resource: str, pods: Sequence[Pod]) -> _ResourceFault | None:
-        totals = case.state.nodes.allocatable_and_used_totals()
+    def _diagnose_resource(
+        self, case: Case, resource: str, pods: Sequence[Pod], totals: Mapping[str, tuple[int, int]]
+    ) -> _ResourceFault | None:
         is_offered = totals.get(resource, (0, 0))[0] > 0
         if is_offered and case.state.observed is None:
             return None  # a simulated device does not fail

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import gpus_first_key
-from ganger.domain.kube.resources import PODS, Amount
+from ganger.domain.kube.resources import PODS
 from ganger.domain.nodes.node_columns import AmountArray, Mask, NodeColumns, amount_array
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.plugins.node_affinity import NodeAffinityPlugin
@@ -24,8 +24,8 @@ from ganger.why.checks.shortage.unlisted import UnlistedResources
 
 CORDONED: Final = NodeTrait("is", "cordoned")
 _UNLIMITED: Final = 1_000_000
-_RowsByRequests: TypeAlias = dict[tuple[tuple[str, Amount], ...], list[int]]
-"""The row of each Pod's node, by the Pod's requests."""
+_RowsByShape: TypeAlias = dict[PodShape, list[int]]
+"""The row of each Pod's node, by the Pod's shape."""
 
 
 class NodeAccess(NamedTuple):
@@ -63,6 +63,7 @@ class NodeCapacity:
         self._unlisted = unlisted
         self._free: dict[tuple[str, Horizon], AmountArray] = {}
         self._after_daemons: dict[str, AmountArray] = {}
+        self._access: dict[PodShape, NodeAccess] = {}
         self._room: dict[tuple[PodShape, Horizon], AmountArray] = {}
 
     @property
@@ -75,8 +76,10 @@ class NodeCapacity:
         return NodeCapacity(self._now, daemons=self.daemons, unlisted=self._unlisted)
 
     def access(self, shape: PodShape) -> NodeAccess:
-        sizeless = replace(shape, requests=())
-        return self.columns.memoized(_node_access, sizeless, self._now.profile.disabled_filters)
+        if shape not in self._access:
+            sizeless, disabled = replace(shape, requests=()), self._now.profile.disabled_filters
+            self._access[shape] = self.columns.memoized(_node_access, sizeless, disabled)
+        return self._access[shape]
 
     def room(self, shape: PodShape, horizon: Horizon) -> AmountArray:
         """Count the Pods of `shape` that fit on each node."""
@@ -132,7 +135,7 @@ class NodeCapacity:
                 return unlisted.unused(resource, Horizon.NOW, only=(*self.daemons, *self.own))
             return np.minimum(unlisted.unused(resource, horizon), unlisted.supplies[resource].limit_in(usage))
         if usage is None or resource not in usage.columns.column:
-            return _without_requests(self.after_daemons(resource), resource, self._rows_by_requests(self.own))
+            return _without_requests(self.after_daemons(resource), resource, self._rows_by_shape(self.own))
         return usage.free(usage.columns.column[resource])
 
     def _unused_now(self, resource: str) -> AmountArray:
@@ -150,15 +153,15 @@ class NodeCapacity:
         return column
 
     @cached_property
-    def _daemon_rows(self) -> _RowsByRequests:
-        return self._rows_by_requests(self.daemons)
+    def _daemon_rows(self) -> _RowsByShape:
+        return self._rows_by_shape(self.daemons)
 
-    def _rows_by_requests(self, pods: Sequence[Pod]) -> _RowsByRequests:
-        rows: _RowsByRequests = defaultdict(list)
+    def _rows_by_shape(self, pods: Sequence[Pod]) -> _RowsByShape:
+        rows: _RowsByShape = defaultdict(list)
         row_of = self.columns.row
         for pod in pods:
             if (row := row_of.get(pod.node or "")) is not None:
-                rows[pod.spec.shape.requests].append(row)
+                rows[pod.spec.shape].append(row)
         return rows
 
     def _count_pods(self, shape: PodShape, free: dict[str, AmountArray]) -> AmountArray:
@@ -166,12 +169,12 @@ class NodeCapacity:
         return count_pods_that_fit_per_node(limits, self.access(shape).allowed * _UNLIMITED)
 
 
-def _without_requests(amounts: AmountArray, resource: str, pods: _RowsByRequests) -> AmountArray:
+def _without_requests(amounts: AmountArray, resource: str, pods: _RowsByShape) -> AmountArray:
     if not pods:
         return amounts
     left = amounts.tolist()
-    for requests, rows in pods.items():
-        request = 1 if resource == PODS else int(dict(requests).get(resource, 0))
+    for shape, rows in pods.items():
+        request = request_of(shape, resource)
         for row in rows:
             left[row] -= request
     return amount_array([max(amount, 0) for amount in left])

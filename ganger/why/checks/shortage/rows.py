@@ -1,9 +1,9 @@
 """Makes the row of a shortage for one need: its figures, and an account of each node that it selects."""
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from functools import cached_property
-from itertools import compress, product
+from itertools import accumulate, compress, product
 from typing import Final
 
 import numpy as np
@@ -147,17 +147,20 @@ class RowMaker:
             if not (self._capacity.after_daemons(name)[self._selected] >= amount).any():
                 return [name]
 
-        def room_by(resources: Iterable[str]) -> int:
-            return int(self._capacity.room_by(self._need.shape, resources, self._horizon)[self._usable].sum())
+        def room_by(*resources: str) -> AmountArray:
+            return self._capacity.room_by(self._need.shape, resources, self._horizon).compress(self._usable)
 
         needed = self._need.number + self._need.taken
-        limiting = sorted(self._requests, key=lambda name: room_by([name]) >= needed)
-        room = room_by(limiting)
-        kept = 1 if room_by(limiting[:1]) < needed else 0
-        for name in reversed(limiting[kept:]):
-            if room_by(other for other in limiting if other != name) == room:
-                limiting.remove(name)
-        return limiting
+        rooms = {name: room_by(name) for name in self._requests}
+        names = sorted(rooms, key=lambda name: rooms[name].sum() >= needed)
+        by_earlier = list(accumulate((rooms[name] for name in names), np.minimum, initial=room_by()))
+        room, by_later, limiting = by_earlier.pop().sum(), room_by(), []
+        for name in reversed(names):  # leave out each one without which the room is the same
+            is_first_and_short = name == names[0] and rooms[name].sum() < needed
+            if np.minimum(by_earlier.pop(), by_later).sum() != room or is_first_and_short:
+                limiting.append(name)
+                by_later = np.minimum(by_later, rooms[name])
+        return limiting[::-1]
 
     def _further_requests(self, limiting: Sequence[str]) -> Iterator[tuple[str, int]]:
         """Yield the requests for which nodes are too small that have room by the `limiting` resources."""

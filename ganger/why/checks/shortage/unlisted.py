@@ -11,7 +11,7 @@ from typing import Protocol
 import numpy as np
 from msgspec.structs import replace
 
-from ganger.domain.kube.host_ports import HostPort, ports_conflict
+from ganger.domain.kube.host_ports import HostPort, conflicts_with_sorted
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_columns import AmountArray, NodeColumns
 from ganger.domain.nodes.node_usage import NodeUsage
@@ -88,13 +88,15 @@ class UnlistedResources:
 
 class _HostPortSupply:
     def __init__(self, columns: NodeColumns, port: HostPort) -> None:
-        self._ports = (port,)
+        self._port = port
         self.total: AmountArray = np.ones(len(columns), dtype=np.int64)
         self.faulty: Sequence[NodesWithTrait] = ()
 
     def users(self, state: State) -> dict[str, int]:
         with_ports = (pod for pod in state.bound_pods() if pod.spec.shape.host_ports)
-        return {pod.key: 1 for pod in with_ports if ports_conflict(self._ports, pod.spec.shape.host_ports)}
+        return {
+            pod.key: 1 for pod in with_ports if conflicts_with_sorted(self._port, pod.spec.shape.host_ports)
+        }
 
     def limit_in(self, usage: NodeUsage) -> AmountArray:
-        return np.where(usage.nodes_with_port_conflict(PodShape(host_ports=self._ports)), 0, 1)
+        return np.where(usage.nodes_with_port_conflict(PodShape(host_ports=(self._port,))), 0, 1)

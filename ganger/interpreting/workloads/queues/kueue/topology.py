@@ -12,7 +12,12 @@ from typing import Final
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.node_selectors import selects_node
 from ganger.domain.kube.resources import PODS
-from ganger.domain.kube.taints import NO_EXECUTE, NO_SCHEDULE, NOT_READY_TAINTS, is_taint_tolerated
+from ganger.domain.kube.taints import (
+    NO_EXECUTE,
+    NO_SCHEDULE,
+    NOT_READY_TAINTS,
+    untolerated_among,
+)
 from ganger.domain.nodes.pods_that_fit import NodeRoom, count_pods_that_fit
 from ganger.domain.state.state import State
 from ganger.interpreting.quota.answers import TopologyQuestion
@@ -169,10 +174,8 @@ def _is_node_ready(node: NodeFacts) -> bool:
 
 def _tolerates_node_taints(node: NodeFacts, pods: KueuePodSet, flavor: ResourceFlavor) -> bool:
     tolerations = (*pods.tolerations, *flavor.tolerations)
-    return all(
-        is_taint_tolerated(each, tolerations)
-        for each in node.taints
-        if each.effect in (NO_SCHEDULE, NO_EXECUTE)
+    return not any(
+        each.effect in (NO_SCHEDULE, NO_EXECUTE) for each in untolerated_among(node.taints, tolerations)
     )
 
 
