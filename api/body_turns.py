@@ -5,6 +5,7 @@ lasts until its answer begins. Small bodies have limits of their own, so they ne
 """
 
 import asyncio
+import time
 from collections import Counter, deque
 from typing import Final, cast
 
@@ -103,6 +104,8 @@ class BodyTurn:
     """What one request has taken of the `BodyLimits`. Its methods raise TooManyRequests."""
 
     def __init__(self, limits: BodyLimits, user: str | None) -> None:
+        self.arrival_s: float | None = None
+        """When the whole body had arrived, by the monotonic clock."""
         self._limits = limits
         self._user = user
         self._received_small = self._received_large = 0
@@ -121,6 +124,8 @@ class BodyTurn:
 
         A request with a small body waits a second time if its object turns out to be large.
         """
+        if self.arrival_s is None:
+            self.arrival_s = time.monotonic()
         if size < SMALL_BODY_BYTES:
             await self._limits.parsed_small.acquire(size)
             self._parsed_small += size

@@ -161,6 +161,7 @@ async def create(
         lambda batch: unknown.filter_warnings(batch.create(manifest, namespace=namespace, prepared=prepared)),
         about=_format_object_reference(resource, namespace, manifest_name(manifest)),
         dry_run=dry_run,
+        arrival_s=turn.arrival_s,
     )
     return _object_response(resource, answer, code=201)
 
@@ -190,6 +191,7 @@ async def replace(
             lambda batch: unknown.filter_warnings(batch.add_admitted_object(admission(batch))),
             about=_format_object_reference(resource, namespace, name),
             dry_run=dry_run,
+            arrival_s=turn.arrival_s,
         )
 
     answer = None
@@ -299,9 +301,16 @@ async def _prepare_in_thread(prepare: Callable[[], Prepared]) -> Prepared:
 
 
 async def _submit_request(
-    served: ServedCluster, admit: Callable[[Batch], RequestOutcome], *, about: str | None, dry_run: bool
+    served: ServedCluster,
+    admit: Callable[[Batch], RequestOutcome],
+    *,
+    about: str | None,
+    dry_run: bool,
+    arrival_s: float | None = None,
 ) -> RequestReply:
-    future = served.requests.submit(admit, about=about, dry_run=dry_run, user=served.user)
+    future = served.requests.submit(
+        admit, about=about, dry_run=dry_run, user=served.user, arrival_s=arrival_s
+    )
     # Shielded: the request is completed even if the client does not wait for the answer.
     return await asyncio.shield(asyncio.wrap_future(future))
 

@@ -59,13 +59,16 @@ class RequestBatcher:
         about: str | None = None,
         dry_run: bool = False,
         user: str | None = None,
+        arrival_s: float | None = None,
     ) -> Future[RequestReply]:
         """Queue a request, whose callback `admit` writes its changes, and return a Future for the reply.
 
         `about` names the object. Two requests for one object never share a transaction, since the second must
-        see the version that the first created.
+        see the version that the first created. `arrival_s` is for a request that has waited elsewhere.
         """
-        pending = _PendingRequest(Request(admit, dry_run, user=user), about, Future(), time.monotonic())
+        pending = _PendingRequest(
+            Request(admit, dry_run, user=user), about, Future(), arrival_s or time.monotonic()
+        )
         with self._changed:
             if self._closed:
                 raise StoreUnavailable("the server is shutting down: try again later")

@@ -3,6 +3,7 @@
 import asyncio
 import gc
 import json
+import time
 import tracemalloc
 
 import httpx2
@@ -172,6 +173,30 @@ def test_large_writes_wait_for_their_turn_and_small_ones_pass_them(api, paused, 
             assert len(begun) == 2
             go_on.set()
             assert [reply.is_success for reply in await large] == [True] * 5
+
+    asyncio.run(run())
+
+
+def test_the_wait_for_a_turn_counts_towards_the_wait_for_a_locked_store(api, paused, monkeypatch):
+    go_on, _ = paused
+    requests, arrivals = api.served.requests, []
+    submit = requests.submit
+
+    def note_and_submit(admit, **options):
+        arrivals.append(options["arrival_s"])
+        return submit(admit, **options)
+
+    monkeypatch.setattr(requests, "submit", note_and_submit)
+
+    async def run():
+        async with client_of(api) as client:
+            writes = asyncio.gather(*(send(client, "POST", PODS, large_pod(name)) for name in "pqr"))
+            while not api.app.state.body_limits.parsed_large._waiting:
+                await asyncio.sleep(0.01)
+            all_arrived = time.monotonic()
+            go_on.set()
+            await writes
+        assert [each <= all_arrived for each in arrivals] == [True] * 3
 
     asyncio.run(run())
 

@@ -12,6 +12,7 @@ from fastapi.testclient import TestClient
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from ganger.api.access import ACCESS_KEY, UNRESTRICTED
+from ganger.api.body_turns import BodyLimits, BodyTurns
 from ganger.api.concurrency_limits import ServerConcurrencyLimits
 from ganger.api.errors import add_error_handlers
 from ganger.api.routers import history, log, objects, replay
@@ -72,7 +73,9 @@ def _serving(clock: VirtualClock) -> Iterator[tuple[TestClient, Cluster]]:
     for router in (history.router, log.router, replay.router, *objects.object_routers()):
         app.include_router(router)
     add_error_handlers(app)
+    app.add_middleware(BodyTurns)
     app.state.slots = ServerConcurrencyLimits()
+    app.state.body_limits = BodyLimits()
     with (
         TemporaryDirectory() as folder,
         closing(open_store(Path(folder) / "ganger.db", create=True, durable=False)) as store,
