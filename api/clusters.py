@@ -107,6 +107,8 @@ class Clusters(ClusterOpener):
         """
         if must_exist and name != self.default and EventLog(self.store, name).head().position == 0:
             raise NotFound(f'clusters "{name}" not found', name=name, kind="clusters")
+        if not CLUSTER_NAME.fullmatch(name) and EventLog(self.store, name).head().position == 0:
+            raise bad_value_error("cluster", name, CLUSTER_NAME_RULE)
         with self._opening.setdefault(name, threading.Lock()):  # others need not wait for a long log
             served = self._open.get(name)
             if served is None:
@@ -177,8 +179,6 @@ class Clusters(ClusterOpener):
             for_the_past=self.store.read_only,
             progress=self._raise_if_closed,
         )
-        if cluster.state.position == 0 and not CLUSTER_NAME.fullmatch(name):
-            raise bad_value_error("cluster", name, CLUSTER_NAME_RULE)
         self.verifier.add_log(cluster.log, cluster.log.head().position)
         if self._schedules:
             _warn_if_log_has_rested(cluster)

@@ -1,22 +1,27 @@
 """Compresses answers with gzip for clients that accept it: pages, and JSON of some size.
 
-Event streams and watches are sent as they are, since each of their parts must arrive at once. A page that is
-sent in parts is compressed in parts. Source: k8s.io/apiserver, endpoints/handlers/responsewriters.
+Event streams and watches are sent as they are, since each of their parts must arrive at once. A page or a
+list that is sent in parts is compressed in parts.
+Source: k8s.io/apiserver, endpoints/handlers/responsewriters.
 """
 
 import zlib
 from collections.abc import Iterable
-from typing import Final
+from typing import Any, Final
 
 from starlette.concurrency import run_in_threadpool
 from starlette.datastructures import Headers, MutableHeaders
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from ganger.api.replies import JSON
+from ganger.api.unread_answers import UNCOMPRESSED_BYTES
 
 MIN_GZIP_BYTES: Final = 14_000
 """Bytes of the shortest answer that is compressed. Shorter ones arrive in one round trip anyway: TCP begins
 with ten packets."""
+
+COMPRESSIBLE: Final = {"Vary": "Accept-Encoding"}
+"""The headers by which a JSON document in parts differs from a watch."""
 
 _HTML: Final = "text/html"
 _LEVEL: Final = 1
@@ -32,7 +37,7 @@ class GzipMiddleware:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] == "http" and accepts_gzip(Headers(scope=scope).getlist("accept-encoding")):
-            send = _GzipSender(send).send
+            send = _GzipSender(send, scope.setdefault("state", {})).send
         await self._app(scope, receive, send)
 
 
@@ -48,8 +53,9 @@ def accepts_gzip(accepted: Iterable[str]) -> bool:
 class _GzipSender:
     """Gzips one response. Its headers are sent at once, since a client of a quiet watch waits for them."""
 
-    def __init__(self, send: Send) -> None:
+    def __init__(self, send: Send, state: dict[str, Any]) -> None:
         self._send = send
+        self._state = state
         self._gzip: zlib._Compress | None = None
 
     async def send(self, message: Message) -> None:
@@ -59,6 +65,7 @@ class _GzipSender:
         if message["type"] == "http.response.body" and self._gzip is not None:
             more = message.get("more_body", False)
             body = await run_in_threadpool(_compress_chunk, self._gzip, message.get("body", b""), more=more)
+            self._state[UNCOMPRESSED_BYTES] = len(message.get("body", b""))
             message = {**message, "body": body}
         await self._send(message)
 
@@ -67,10 +74,12 @@ class _GzipSender:
         headers = MutableHeaders(raw=list(head["headers"]))
         kind = headers.get("content-type", "").partition(";")[0]
         if kind in (_HTML, JSON) and "content-encoding" not in headers:
-            headers.add_vary_header("Accept-Encoding")
-            is_streamed_page = kind == _HTML and "content-length" not in headers
+            is_document = headers.get("vary") == COMPRESSIBLE["Vary"]
+            if not is_document:
+                headers.add_vary_header("Accept-Encoding")
+            is_in_parts = "content-length" not in headers and (kind == _HTML or is_document)
             is_long = int(headers.get("content-length", 0)) >= MIN_GZIP_BYTES
-            if is_streamed_page or is_long:
+            if is_in_parts or is_long:
                 self._gzip = zlib.compressobj(_LEVEL, wbits=_GZIP)
                 headers["Content-Encoding"] = "gzip"
                 del headers["content-length"]

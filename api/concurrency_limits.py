@@ -106,6 +106,8 @@ class ServerConcurrencyLimits:
         self.lists = ConcurrencyLimit(made=2, waiting=256)
         self.periods = ConcurrencyLimit(made=2, waiting=256)
         """Their readers wait for one shared computation, so they must not take the slots of other lists."""
+        self.pages = ConcurrencyLimit(made=4, waiting=4096)
+        """Pages of the log and short lists. They are quick, but each can need megabytes."""
         self.exports = ConcurrencyLimit(made=2, waiting=0)
 
 

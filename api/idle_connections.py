@@ -9,7 +9,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final, Protocol, cast
 
-from ganger.api.header_limit import HeaderLimitedConnection
+from ganger.api.unread_answers import SendLimitedConnection, UnreadAnswers
 
 REQUEST_TIMEOUT_S: Final = 10.0
 """Seconds in which the headers of a request must arrive, and after them each `MIN_BODY_BYTES` bytes of its
@@ -51,7 +51,7 @@ class IdleConnections:
         self._oldest_first.pop(connection, None)
 
 
-class TimeLimitedConnection(HeaderLimitedConnection):
+class TimeLimitedConnection(SendLimitedConnection):
     """uvicorn's HTTP connection, closed if the client does not send the rest of a request in time."""
 
     def __init__(self, *, idle: IdleConnections, later: CallLater | None = None, **given: Any) -> None:
@@ -117,4 +117,5 @@ class TimeLimitedConnection(HeaderLimitedConnection):
 
 def limited_http_protocol() -> type[asyncio.Protocol]:
     """Return the `http` setting of one uvicorn server, with the limits on time, headers and connections."""
-    return cast(type[asyncio.Protocol], partial(TimeLimitedConnection, idle=IdleConnections()))
+    protocol = partial(TimeLimitedConnection, idle=IdleConnections(), unread=UnreadAnswers())
+    return cast(type[asyncio.Protocol], protocol)

@@ -4,15 +4,16 @@ import asyncio
 import heapq
 import threading
 import time
+from bisect import bisect_right
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from functools import partial
-from itertools import chain, groupby, islice
+from itertools import chain, groupby, islice, takewhile
 from typing import Final, TypeAlias
 
-from starlette.concurrency import run_in_threadpool
 from starlette.responses import StreamingResponse
 
-from ganger.api.replies import encode_log_item
+from ganger.api.answer_parts import LOG_THREADS, releasing_parts
+from ganger.api.replies import encode_log_item, encode_log_lines
 from ganger.domain.errors import Expired
 from ganger.domain.events.envelope import decode_line
 from ganger.history.cursors import require_unpruned
@@ -20,6 +21,7 @@ from ganger.store.chain import StoredEvent
 from ganger.store.engine import Store
 from ganger.store.errors import StoreLocked, StoreUnavailable, StoreWentBack
 from ganger.store.log import EventLog
+from ganger.store.page_size import size_of_event, take_page
 
 MEDIA_TYPE: Final = "text/event-stream"
 
@@ -41,8 +43,8 @@ FILTERED_POLL_S: Final = 0.1
 TRANSIENT_ERRORS: Final = (StoreLocked, StoreUnavailable)
 """Errors after which followers try again."""
 
-ObjectEvents: TypeAlias = Callable[[int, int], Sequence[StoredEvent]]
-"""Returns the events of one object or job after a position and up to another, the oldest first."""
+ObjectEvents: TypeAlias = Callable[[int, int], Sequence[int]]
+"""Returns the ascending positions of one object's or job's events, after a position and up to another."""
 
 _OPENED: Final = b": following\n\n"
 _HEARTBEAT: Final = b": nothing new\n\n"
@@ -105,7 +107,9 @@ class LogGrowthWaiter:
 def event_stream_reply(frames: AsyncIterator[bytes]) -> StreamingResponse:
     """Return an answer of server-sent events, which no proxy should buffer."""
     headers = {"Cache-Control": "no-store", "X-Accel-Buffering": "no"}
-    return StreamingResponse(prepend_sse_comment(frames), media_type=MEDIA_TYPE, headers=headers)
+    return StreamingResponse(
+        releasing_parts(prepend_sse_comment(frames)), media_type=MEDIA_TYPE, headers=headers
+    )
 
 
 async def prepend_sse_comment(frames: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
@@ -113,6 +117,7 @@ async def prepend_sse_comment(frames: AsyncIterator[bytes]) -> AsyncIterator[byt
     yield _OPENED
     async for frame in frames:
         yield frame
+        del frame  # see `releasing_parts`
 
 
 async def stream_sse_events(
@@ -132,16 +137,16 @@ async def stream_sse_events(
     heartbeat_at = time.monotonic() + HEARTBEAT_S
     while not tail.closed:
         try:
-            page, after = await run_in_threadpool(
-                _next_page_and_position, events, after, subjects, types, of_object
+            frames, after = await LOG_THREADS.run(
+                _next_frames_and_position, events, after, subjects, types, of_object
             )
         except TRANSIENT_ERRORS:
             await asyncio.sleep(RETRY_S)
             continue
         except (Expired, StoreWentBack):  # the client connects again, and gets 410 for a lost position
             return
-        if page or time.monotonic() >= heartbeat_at:
-            yield b"".join(map(_sse_frame, page)) or _HEARTBEAT
+        if frames or time.monotonic() >= heartbeat_at:
+            yield frames or _HEARTBEAT
             heartbeat_at = time.monotonic() + HEARTBEAT_S
             continue
         if subjects or types or of_object:
@@ -149,17 +154,17 @@ async def stream_sse_events(
         await tail.wait(after, heartbeat_at - time.monotonic())
 
 
-def _next_page_and_position(
+def _next_frames_and_position(
     events: EventLog,
     after: int,
     subjects: Sequence[str],
     types: Sequence[str],
     of_object: ObjectEvents | None,
-) -> tuple[list[StoredEvent], int]:
-    """Return the next page of matching events, and the log position from which to continue."""
+) -> tuple[bytes, int]:
+    """Encode the next page of matching events, and return it with the log position from which to continue."""
     searched = events.head().position if subjects or types or of_object else after
     page = read_filtered_events(events, after, PAGE, subjects, types, of_object=of_object)
-    return page, page[-1].position if page else searched
+    return b"".join(map(_sse_frame, page)), page[-1].position if page else searched
 
 
 def read_filtered_events(
@@ -172,19 +177,58 @@ def read_filtered_events(
     until: int | None = None,
     of_object: ObjectEvents | None = None,
 ) -> list[StoredEvent]:
-    """Read up to `count` events after position `after`; 0 means from the oldest stored event.
+    """Read a page of up to `count` events after position `after`; 0 means from the oldest stored event.
 
     With `subjects`, only the events about one of them; with `types`, only the events of one of these.
     `until` is the last position to read. With `of_object`, only the events that it returns.
     """
+    found = _filtered_events(events, after, count, subjects, types, until, of_object)
+    page = take_page(islice(found, count), size_of_event)
+    require_unpruned(events, after)  # a prune can overtake the read
+    return page
+
+
+def read_filtered_page(
+    events: EventLog,
+    after: int,
+    count: int,
+    subjects: Sequence[str],
+    types: Sequence[str],
+    *,
+    until: int | None,
+    of_object: ObjectEvents | None,
+) -> tuple[list[StoredEvent], int | None]:
+    """Return what `read_filtered_events` does, and the `after` of the next page; None if none follows."""
+    found = _filtered_events(events, after, count + 1, subjects, types, until, of_object)
+    page = take_page(islice(found, count), size_of_event)
+    following = None if next(found, None) is None else page[-1].position
+    require_unpruned(events, after)
+    return page, following
+
+
+def _filtered_events(
+    events: EventLog,
+    after: int,
+    count: int,
+    subjects: Sequence[str],
+    types: Sequence[str],
+    until: int | None,
+    of_object: ObjectEvents | None,
+) -> Iterator[StoredEvent]:
+    """Yield the matching events. Only the first `count` are sure to have no gap between them."""
     first = resolve_start_position(events, after)
     if not (subjects or types or of_object):
-        return [each for each in events.read(first, first + count) if until is None or each.position <= until]
+        return takewhile(
+            lambda each: until is None or each.position <= until, events.read(first, first + count)
+        )
     # One end for all queries, or a commit between two of them would leave a gap.
     last = events.head().position if until is None else until
     about: Iterable[StoredEvent]
     if of_object is not None:
-        about = (each for each in of_object(first, last) if not subjects or _is_about_any(each, subjects))
+        own = chain.from_iterable(
+            map(events.events_at_positions, events.pages_of_positions(of_object(first, last)))
+        )
+        about = (each for each in own if not subjects or _is_about_any(each, subjects))
     elif subjects:
         limit = None if types else count
         about = heapq.merge(
@@ -192,12 +236,10 @@ def read_filtered_events(
         )
     else:
         about = _events_of_types(events, first, last, count, types)
-    found = list(islice((each for each, _ in groupby(about) if not types or each.type in types), count))
-    require_unpruned(events, after)  # a prune can overtake the read
-    return found
+    return (each for each, _ in groupby(about) if not types or each.type in types)
 
 
-def iterate_filtered_events(
+def iterate_filtered_lines(
     events: EventLog,
     after: int,
     subjects: Sequence[str],
@@ -205,29 +247,19 @@ def iterate_filtered_events(
     *,
     until: int | None,
     of_object: ObjectEvents | None,
-) -> Iterator[StoredEvent]:
-    """Return all that `read_filtered_events` finds up to the present head, read in short transactions.
-
-    The first page is read at once, so that its errors can decide the status of an answer.
-    """
+) -> Iterator[bytes]:
+    """Yield all that `read_filtered_events` finds up to the present head, as pages of JSON lines."""
     last = events.head().position if until is None else until
-    count = PAGE if of_object is None else last + 1  # each call of `of_object` reads all that is left
-    read = partial(
-        read_filtered_events,
-        events,
-        count=count,
-        subjects=subjects,
-        types=types,
-        until=last,
-        of_object=of_object,
-    )
+    if of_object is not None:  # each call of `of_object` reads all that is left
+        of_object = partial(_positions_between, of_object(resolve_start_position(events, after), last))
+    while page := read_filtered_events(events, after, PAGE, subjects, types, until=last, of_object=of_object):
+        after, lines = page[-1].position, encode_log_lines(page)
+        page.clear()  # while the client reads, only the lines stay in memory
+        yield lines
 
-    def pages_from(page: list[StoredEvent]) -> Iterator[list[StoredEvent]]:
-        while page:
-            yield page
-            page = read(page[-1].position)
 
-    return chain.from_iterable(pages_from(read(after)))
+def _positions_between(positions: Sequence[int], after: int, last: int) -> Sequence[int]:
+    return positions[bisect_right(positions, after) : bisect_right(positions, last)]
 
 
 def _is_about_any(event: StoredEvent, subjects: Sequence[str]) -> bool:

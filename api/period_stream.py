@@ -24,6 +24,7 @@ POLL_S: Final = 1.0
 """Seconds until a follower looks again. An item becomes final by time alone, so no event announces it."""
 
 _KEPT_PAGES: Final = 64
+_KEPT_BYTES: Final = 16 * 2**20
 _KEPT_CURSORS: Final = 4_096
 
 
@@ -58,7 +59,7 @@ class PeriodStreams:
     def __init__(self, log: EventLog) -> None:
         self._log = log
         self._turn = asyncio.Lock()
-        self._kept: BoundedStore[_Kept] = BoundedStore(_KEPT_PAGES)
+        self._kept: BoundedStore[_Kept] = BoundedStore(_KEPT_BYTES, _size_of)
         self._cursor_at = lru_cache(_KEPT_CURSORS)(partial(make_cursor, log))
 
     async def open(
@@ -111,6 +112,10 @@ class PeriodStreams:
             text += b"\n".join(b"data: %b\n" % msgspec.json.encode(each) for each in items)
             text += b"id: %b\n\n" % place.encode()
         return _Frames(bytes(text), page.cursor, has_more=page.next is not None)
+
+
+def _size_of(kept: _Kept) -> int:
+    return max(len(kept.frames.text), _KEPT_BYTES // _KEPT_PAGES)
 
 
 def _has_same_rights(access: UserAccess, other: UserAccess) -> bool:

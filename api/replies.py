@@ -37,6 +37,10 @@ def encode_log_item(event: StoredEvent) -> bytes:
     return b'{"hash":"%b","event":%b}' % (event.hash.hex().encode(), event.line)
 
 
+def encode_log_lines(events: Iterable[StoredEvent]) -> bytes:
+    return b"".join(encode_log_item(each) + b"\n" for each in events)
+
+
 def encode_log_page(events: Sequence[StoredEvent], **more: Any) -> bytes:
     """Encode events as a LogPage. Keyword arguments become its other fields."""
     return encode_event_list(events, kind="LogPage", **more)

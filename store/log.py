@@ -5,6 +5,7 @@ SQLAlchemy: it gets its statements from its store.
 """
 
 import threading
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from copy import copy
@@ -26,6 +27,7 @@ from ganger.store.errors import (
     StoreRemoved,
     StoreWentBack,
 )
+from ganger.store.page_size import split_into_pages
 from ganger.store.read_memory import memory_of
 from ganger.store.rows import IdempotentAppend, StreamRow
 from ganger.store.seen_head import RewindDetector
@@ -44,7 +46,7 @@ NODE_EVENTS: Final = ("NodeAdded", "NodeUpdated", "NodeDeleted")
 """The event types with an index."""
 
 PAGE: Final = 1000
-"""Events that are in memory at the same time during a read."""
+"""Events that are in memory at the same time during a read; fewer if they have `PAGE_BYTES`."""
 
 HISTORY_PAGE: Final = 2_000
 """The page size for events that are not next to each other in the log."""
@@ -248,7 +250,7 @@ class EventLog:
             page = self._read_page(connection, after, stop)
         # Events below the head never change, so separate transactions read the same state of the log.
         while after < stop:
-            if len(page) < min(stop - after, PAGE):
+            if not page:
                 self.head()  # raises if a followed log went back
                 raise before_log_start_error(after + 1, self.position_before_start())  # it was just pruned
             yield page
@@ -280,6 +282,20 @@ class EventLog:
         if (memory := memory_of(self)) is None:
             return self._fetch_positions(positions)
         return memory.events_at(positions, self._fetch_positions)
+
+    def line_sizes(self, positions: Iterable[int]) -> Counter[int]:
+        """Return the bytes of the stored event at each position, without loading it; 0 if there is none."""
+        wanted, sizes = sorted(set(positions)), Counter[int]()
+        for start in range(0, len(wanted), PAGE):
+            with self._read_transaction() as connection:
+                sizes.update(self._reader.line_sizes(connection, wanted[start : start + PAGE]))
+        return sizes
+
+    def pages_of_positions(self, positions: Sequence[int]) -> Iterator[list[int]]:
+        """Split positions, in their order, into runs whose events fit into a page."""
+        for start in range(0, len(positions), PAGE):
+            run = positions[start : start + PAGE]
+            yield from split_into_pages(run, self.line_sizes(run).__getitem__)
 
     def _fetch_positions(self, positions: Iterable[int]) -> list[CheckedEvent]:
         wanted = sorted(set(positions))
@@ -587,10 +603,16 @@ class EventLog:
         self.seen.advance_head(LogHead(pending.head.position, pending.head.hash, pending.head.at_us))
 
     def _read_page(self, connection: "Connection", after: int, until: int) -> list[CheckedEvent]:
-        """Return the next page of events in a range of positions, at most `PAGE` of them."""
+        """Return the next page of events in a range of positions, at most `PAGE` of them.
+
+        It is empty if the log has lost some of them.
+        """
 
         def read(part: range) -> list[CheckedEvent]:
-            return self._reader.events_between(connection, part.start - 1, part.stop - 1) if part else []
+            if not part:
+                return []
+            found, last = self._reader.page_between(connection, part.start - 1, part[-1])
+            return found if len(found) == (last or part[-1]) - part.start + 1 else []
 
         positions, memory = range(after + 1, min(until, after + PAGE) + 1), memory_of(self)
         return read(positions) if memory is None else memory.page(positions, read)

@@ -18,12 +18,16 @@ from ganger.store.beginning_rows import (
 from ganger.store.chain import EMPTY_HEAD, CheckedEvent, LogHead, StoredEvent
 from ganger.store.damage_marks import DamageMark, read_mark
 from ganger.store.errors import MISSING_EVENT, DamagedEvent
+from ganger.store.page_size import PAGE_BYTES, take_page
+from ganger.store.retention.stored_lines import HEADER_BYTES, plain_size
 from ganger.store.row_checks import HASH_BEFORE, Row, RowChecker
 from ganger.store.rows import IdempotentAppend
 from ganger.store.tables import beginnings, events, idempotency, objects, recorder_pages, streams, subjects
 
 # Frequent statements are built once, so SQLAlchemy computes their cache keys once.
-_EVENTS = select(events.c.position, events.c.type, events.c.at_us, events.c.line, events.c.hash).where(
+_SHORT_LINE: Final = case((func.length(events.c.line) <= bindparam("longest"), events.c.line))
+"""PostgreSQL's driver loads all rows of a query at once. So a query for a page leaves out the long lines."""
+_EVENTS = select(events.c.position, events.c.type, events.c.at_us, _SHORT_LINE, events.c.hash).where(
     events.c.stream_id == bindparam("stream_id")
 )
 _PAGE = _EVENTS.order_by(events.c.position).where(
@@ -33,11 +37,17 @@ _SCATTERED = _EVENTS.add_columns(HASH_BEFORE)
 _AT_POSITIONS = _SCATTERED.order_by(events.c.position).where(
     events.c.position.in_(bindparam("positions", expanding=True))
 )
+_LINES = _AT_POSITIONS.with_only_columns(events.c.position, events.c.line)
+_SIZES = _AT_POSITIONS.with_only_columns(
+    events.c.position, func.substr(events.c.line, 1, HEADER_BYTES), func.length(events.c.line)
+)
+_ANY_LENGTH: Final = 2**31 - 1
+_LINE: Final = StoredEvent._fields.index("line")
 _hash_in_row: Final = itemgetter(StoredEvent._fields.index("hash"))
 
 
-class MatchingPage(NamedTuple):
-    """A page of the events of a filter. `last` is the position of its last row; None if no page follows."""
+class EventPage(NamedTuple):
+    """A page of the events of a query. `last` is the position of its last row; None if no page follows."""
 
     events: list[CheckedEvent]
     last: int | None
@@ -57,7 +67,7 @@ def _page_queries(query: Select[*tuple[Any, ...]], position: ColumnElement[int])
 
 
 _OF_SUBJECT: Final = _page_queries(
-    select(subjects.c.position, events.c.type, events.c.at_us, events.c.line, events.c.hash, HASH_BEFORE)
+    select(subjects.c.position, events.c.type, events.c.at_us, _SHORT_LINE, events.c.hash, HASH_BEFORE)
     .join_from(
         objects,
         subjects,
@@ -165,16 +175,56 @@ class StreamReader:
 
     def events_between(self, connection: Connection, after: int, until: int) -> list[CheckedEvent]:
         """Return what is at each position of a range, except at those that are not in the log."""
-        rows = _fetch_rows(connection, _PAGE, stream_id=self.stream_id(connection), after=after, until=until)
+        found, last = self.page_between(connection, after, until)
+        while last is not None:
+            more, last = self.page_between(connection, last, until)
+            found += more
+        return found
+
+    def page_between(self, connection: Connection, after: int, until: int) -> EventPage:
+        """Return the first page of `events_between`."""
+        bounds = {"stream_id": self.stream_id(connection), "after": after, "until": until}
+        longest = PAGE_BYTES // max(until - after, 1)
+        rows, last = self._fill_page(connection, _fetch_rows(connection, _PAGE, longest=longest, **bounds))
         hashes_before = chain([self.hash_at(connection, after)], map(_hash_in_row, rows))
         found = self._checker.check(connection, zip(rows, hashes_before, strict=False))
-        return self._with_missing_events(connection, found, range(after + 1, until + 1))
+        wanted = range(after + 1, (last or until) + 1)
+        return EventPage(self._with_missing_events(connection, found, wanted), last)
 
     def events_at(self, connection: Connection, positions: Sequence[int]) -> list[CheckedEvent]:
         """Return what is at each of these distinct positions, except at those that are not in the log."""
-        stream_id = self.stream_id(connection)
-        rows = _fetch_rows(connection, _AT_POSITIONS, stream_id=stream_id, positions=list(positions))
+        asked = {"stream_id": self.stream_id(connection), "positions": list(positions)}
+        rows = _fetch_rows(connection, _AT_POSITIONS, longest=_ANY_LENGTH, **asked)
         return self._with_missing_events(connection, self._check_scattered(connection, rows), positions)
+
+    def line_sizes(self, connection: Connection, positions: Sequence[int]) -> dict[int, int]:
+        """Return the bytes of the events at these positions, without loading them."""
+        rows = _fetch_rows(connection, _SIZES, stream_id=self.stream_id(connection), positions=positions)
+        return {position: plain_size(beginning, size or 0) for position, beginning, size in rows}
+
+    def _fill_page(self, connection: Connection, rows: Sequence[Row]) -> tuple[Sequence[Row], int | None]:
+        """Return the rows that fit into a page, with their long lines, and its end unless all fit."""
+        long = [row[0] for row in rows if row[_LINE] is None]
+        sizes = self.line_sizes(connection, long) if long else {}
+
+        def size_of(row: Row) -> int:
+            line = row[_LINE]
+            return plain_size(line, len(line)) if isinstance(line, bytes) else sizes.get(row[0], 0)
+
+        page = take_page(rows, size_of)
+        last = page[-1][0] if len(page) < len(rows) else None
+        return self._with_long_lines(connection, page) if long else page, last
+
+    def _with_long_lines(self, connection: Connection, rows: Sequence[Row]) -> list[Row]:
+        """Add the lines that a query has left out. A row that a prune has deleted since then is dropped."""
+        long = {row[0] for row in rows if row[_LINE] is None and _hash_in_row(row) is not None}
+        found = _fetch_rows(connection, _LINES, stream_id=self.stream_id(connection), positions=list(long))
+        lines = {row[0]: row[1] for row in found}
+        return [
+            (*row[:_LINE], lines[row[0]], *row[_LINE + 1 :]) if row[0] in long else row
+            for row in rows
+            if row[0] in lines or row[0] not in long
+        ]
 
     def _check_scattered(self, connection: Connection, rows: Sequence[Row]) -> list[CheckedEvent]:
         return self._checker.check(connection, ((row[:-1], row[-1]) for row in rows))
@@ -203,13 +253,16 @@ class StreamReader:
         until: int,
         size: int,
         newest_first: bool,
-    ) -> MatchingPage:
+    ) -> EventPage:
         """Return one page of the events that match a subject or type filter; an empty filter matches all."""
         query = _OF_SUBJECT if "subject" in what else _OF_TYPE if "type" in what else _ANY
         bounds = {"stream_id": self.stream_id(connection), "after": after, "until": until, "size": size}
-        rows = _fetch_rows(connection, query.backward if newest_first else query.forward, **what, **bounds)
-        last = rows[-1][0] if len(rows) == size else None
-        return MatchingPage(self._check_scattered(connection, rows), last)
+        statement = query.backward if newest_first else query.forward
+        found = _fetch_rows(connection, statement, longest=PAGE_BYTES // size, **what, **bounds)
+        rows, last = self._fill_page(connection, found)
+        if last is None and len(found) == size:
+            last = found[-1][0]
+        return EventPage(self._check_scattered(connection, rows), last)
 
     def positions_and_object_ids(
         self, connection: Connection, ids: Iterable[int], after: int, until: int

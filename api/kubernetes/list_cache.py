@@ -13,7 +13,9 @@ MAX_PAGED_LISTS: Final = 50
 MAX_PAGED_OBJECTS: Final = 300_000
 """The objects of all paged lists together. A longer list is kept alone."""
 
-MAX_SELECTED_VALUES: Final = 100_000
+MAX_SELECTED_BYTES: Final = 32 * 2**20
+_BYTES_OF_A_VALUE: Final = 300
+"""What a remembered value needs besides its text."""
 
 Values: TypeAlias = Mapping[str, str]
 
@@ -30,6 +32,12 @@ class Candidates(NamedTuple):
     now: int
     state: State | None = None
 
+    @property
+    def object_count(self) -> int:
+        state = self.state
+        in_state = 0 if state is None else len(state.pods) + len(state.node_records) + len(state.groups)
+        return len(self.records) + in_state
+
 
 class ListCache:
     """The memory of one cluster's lists. Threads can share it, and must not change what they get."""
@@ -39,16 +47,17 @@ class ListCache:
         self.paged_events: BoundedStore[Sequence[KubeEvent]] = BoundedStore(
             MAX_PAGED_OBJECTS, lambda events: _size_of_list(len(events))
         )
-        self.selected_values: BoundedStore[Values] = BoundedStore(
-            MAX_SELECTED_VALUES, lambda values: max(len(values), 1)
-        )
+        self.selected_values: BoundedStore[Values] = BoundedStore(MAX_SELECTED_BYTES, _size_of_values)
         """The labels, or one field, of a version of an object, if the State lacks them."""
 
 
 def _size_of_candidates(candidates: Candidates) -> int:
-    state = candidates.state
-    in_state = 0 if state is None else len(state.pods) + len(state.node_records) + len(state.groups)
-    return _size_of_list(len(candidates.records) + in_state)
+    return _size_of_list(candidates.object_count)
+
+
+def _size_of_values(values: Values) -> int:
+    texts = sum(len(name) + len(str(value)) for name, value in values.items())
+    return texts + _BYTES_OF_A_VALUE * max(len(values), 1)
 
 
 def _size_of_list(objects: int) -> int:

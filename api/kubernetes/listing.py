@@ -8,12 +8,13 @@ import binascii
 import copy
 import re
 from bisect import bisect_right
-from collections.abc import Hashable, Iterator, Mapping
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass
+from functools import partial
 from itertools import islice
-from operator import attrgetter
-from typing import Any
+from operator import attrgetter, itemgetter
+from typing import Any, TypeVar
 
 import msgspec
 
@@ -23,9 +24,12 @@ from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.objects import NodeRecord, Pod
 from ganger.domain.state.state import State
+from ganger.domain.state.stored_manifests import MANIFESTS_AT_A_TIME
 from ganger.history.times.present import present_time
 from ganger.interpreting.admission import label_selectors
 from ganger.interpreting.admission.label_selectors import LabelSelector, SelectorRequirement, matches_labels
+from ganger.store.log import PAGE
+from ganger.store.page_size import split_into_pages, take_page
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import (
     SystemClass,
@@ -71,6 +75,7 @@ _FIELDS = {
 
 _LABELS = "metadata.labels"
 _KEY = attrgetter("key")
+_T = TypeVar("_T")
 
 _DEFAULTS = {"spec.unschedulable": "false"}
 _FIELD_ALIASES = {"source": "reportingComponent"}
@@ -177,19 +182,6 @@ def decode_continue_token(token: str) -> ContinueToken:
         raise bad_value_error("continue", token, "must be the token of an earlier page") from error
 
 
-def list_objects(
-    cluster: Cluster,
-    selection: Selection,
-    *,
-    state: State | None = None,
-    now: int | None = None,
-    cache: ListCache | None = None,
-) -> ListPage:
-    """Return all objects that match a selection, from the current or a past state."""
-    lister = Lister(cluster, selection, cache or ListCache())
-    return lister.page(lister.copy_candidates(state, now))
-
-
 class Lister:
     """Lists the objects of one selection in two steps.
 
@@ -227,20 +219,33 @@ class Lister:
         return Candidates(records, counts, position, now, kept)
 
     def page(self, candidates: Candidates, *, after: str = "", limit: int | None = None) -> ListPage:
-        """Return the first `limit` matching objects whose keys follow `after`."""
+        """Return the first `limit` matching objects whose keys follow `after`; fewer if they fill a page."""
         selection, position = self._selection, candidates.position
         start = bisect_right(candidates.records, after, key=_KEY)
         shown = self._matching_objects(candidates, start, limit)
-        if limit is None:
-            return ListPage(list(shown), position)
-        items = list(islice(shown, limit))
-        if next(shown, None) is None:
+        items = [manifest for manifest, _ in take_page(islice(shown, limit), itemgetter(1))]
+        if not items:
             return ListPage(items, position)
         last = items[-1]["metadata"]
         key = selection.kind.key_of(last.get("namespace"), last["name"])
         is_filtered = bool(selection.labels or selection.fields)
-        remaining = None if is_filtered else len(candidates.records) - start - limit
+        remaining = None if is_filtered else len(candidates.records) - start - len(items)
+        if remaining == 0 or (remaining is None and next(shown, None) is None):
+            return ListPage(items, position)
         return ListPage(items, position, ContinueToken(position, key, candidates.now), remaining)
+
+    def pages(
+        self, candidates: Candidates, convert: Callable[[ListPage], _T], after: str = ""
+    ) -> Iterator[_T]:
+        """Yield all pages after a key, converted. Between two pages, it holds no manifest."""
+        while True:
+            page = self.page(candidates, after=after)
+            resume, converted = page.resume, convert(page)
+            del page
+            yield converted
+            if resume is None:
+                return
+            after = resume.key
 
     def _preselect(self, state: State) -> list[Visible]:
         selection = self._selection
@@ -272,17 +277,25 @@ class Lister:
 
     def _matching_objects(
         self, candidates: Candidates, start: int, limit: int | None
-    ) -> Iterator[dict[str, Any]]:
-        """Render the records from `start` on. One more than `limit` mostly shows whether a page follows."""
-        records = candidates.records
-        likely_end = len(records) if limit is None else start + limit + 1
-        for part in (slice(start, likely_end), slice(likely_end, None)):
-            wanted = records[part]
-            rendered = self._cluster.render_records(wanted, candidates.counts)
-            for record, shown in zip(wanted, rendered, strict=True):
-                self._remember_selected_values(record, shown)
-                if matches_selection(self._selection, shown):
-                    yield shown
+    ) -> Iterator[tuple[dict[str, Any], int]]:
+        """Render the records from `start` on, and yield each matching object with its size in the log."""
+        for run, sizes in self._runs_of_records(candidates.records, start, limit):
+            for page in split_into_pages(run, partial(_size_in, sizes)):
+                rendered = self._cluster.render_records(page, candidates.counts)
+                for record, shown in zip(page, rendered, strict=True):
+                    self._remember_selected_values(record, shown)
+                    if matches_selection(self._selection, shown):
+                        yield shown, _size_in(sizes, record)
+
+    def _runs_of_records(
+        self, records: Sequence[Visible], start: int, limit: int | None
+    ) -> Iterator[tuple[Sequence[Visible], Mapping[int, int]]]:
+        """Yield records with their manifests' sizes. One more than `limit` mostly shows if a page follows."""
+        length = MANIFESTS_AT_A_TIME if limit is None else min(limit + 1, PAGE)
+        while run := records[start : start + length]:
+            stored = (each.manifest for each in run if not isinstance(each, SystemClass))
+            yield run, self._cluster.log.line_sizes(stored)
+            start, length = start + length, MANIFESTS_AT_A_TIME
 
     def _remember_selected_values(self, record: Visible, shown: Mapping[str, Any]) -> None:
         if self._selection.labels and not isinstance(record, Pod | NodeRecord):
@@ -298,6 +311,10 @@ class Lister:
         """Return the key under which the value of a field is remembered until the object changes."""
         manifest = record.key if isinstance(record, SystemClass) else record.manifest
         return self._cluster.log, manifest, record.revision, field
+
+
+def _size_in(sizes: Mapping[int, int], record: Visible) -> int:
+    return 0 if isinstance(record, SystemClass) else sizes[record.manifest]
 
 
 def _field_in_record(record: Visible, field: str) -> str | None:

@@ -10,6 +10,7 @@ from typing import Any, Final, NamedTuple
 from pydantic import BaseModel, Field
 
 from ganger.api.errors import bad_value_error
+from ganger.api.kubernetes.list_cache import Candidates
 from ganger.api.kubernetes.listing import (
     Lister,
     ListPage,
@@ -83,6 +84,15 @@ class StateAndTime(NamedTuple):
     now: int | None = None
 
 
+class OpenList(NamedTuple):
+    """The `page` that a request begins with, and all that is needed to read further pages."""
+
+    lister: Lister
+    candidates: Candidates
+    page: ListPage
+    view: StateAndTime
+
+
 def resolve_state_and_time(cluster: Cluster, query: GetQuery) -> StateAndTime:
     """Return the State and time that a GET selects. Raises BadRequest, or Expired for a future version."""
     exact = isinstance(query, ListQuery) and query.resource_version_match == "Exact"
@@ -108,8 +118,8 @@ def get_object(
 
 def read_list_page(
     served: ServedCluster, resource: Resource, namespace: str | None, query: ListQuery, *, needs_state: bool
-) -> tuple[ListPage, StateAndTime]:
-    """Return one page of a list, with its time. Raises BadRequest or Expired.
+) -> OpenList:
+    """Read one page of a list. Raises BadRequest or Expired.
 
     With `needs_state`, a page that is not about the present comes with its State. The objects of a paged list
     are kept until its last page, since the State of the first page would have to be folded again.
@@ -134,11 +144,11 @@ def read_list_page(
         candidates = lister.copy_candidates(*view, state_if_more_than=limit if needs_state else None)
         page = lister.page(candidates, limit=limit)
     key = key_at(candidates.position, candidates.now)
-    if page.resume is None:
+    if page.resume is None or limit is None:
         kept.discard(key)
     else:
         kept.put(key, candidates)
-    return page, view
+    return OpenList(lister, candidates, page, view)
 
 
 def paged_list_key(

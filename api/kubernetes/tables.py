@@ -45,11 +45,14 @@ class TableFormat:
         self, cluster: Cluster, resource: Resource, listed: dict[str, Any], view: StateAndTime
     ) -> Response:
         """Return the response for a list of objects, as a table if the client asked for one."""
+        return json_reply(self.list_body(cluster, resource, listed, view))
+
+    def list_body(
+        self, cluster: Cluster, resource: Resource, listed: dict[str, Any], view: StateAndTime
+    ) -> dict[str, Any]:
         if not self.wanted:
-            return json_reply(listed)
-        return json_reply(
-            self._build_table(cluster, resource, listed["items"], view) | {"metadata": listed["metadata"]}
-        )
+            return listed
+        return self._build_table(cluster, resource, listed["items"], view) | {"metadata": listed["metadata"]}
 
     def one_row_tables(
         self, cluster: Cluster, resource: Resource, objects: Sequence[Shown], view: StateAndTime

@@ -1,11 +1,15 @@
 """GET of a list with `watch=true`."""
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterator
 from typing import Final
 
 from fastapi.responses import Response, StreamingResponse
+from starlette.requests import Request
 
-from ganger.api.kubernetes.listing import list_objects
+from ganger.api.answer_parts import LIST_THREADS, releasing_parts
+from ganger.api.kubernetes.list_cache import Candidates
+from ganger.api.kubernetes.listing import Lister, ListPage
+from ganger.api.kubernetes.long_lists import count_as_held
 from ganger.api.kubernetes.reading import (
     ListQuery,
     StateAndTime,
@@ -28,7 +32,7 @@ from ganger.api.kubernetes.watch_stream import (
 from ganger.api.replies import JSON
 from ganger.api.served_cluster import ServedCluster
 from ganger.api.url_parameters import check_not_future
-from ganger.domain.errors import Expired
+from ganger.domain.errors import Expired, GangerError
 from ganger.worker.cluster import Cluster
 
 DEFAULT_TIMEOUT_S: Final = 3600.0
@@ -38,7 +42,12 @@ _HEADERS: Final = {"Cache-Control": "no-cache, private", "X-Accel-Buffering": "n
 
 
 def watch_reply(
-    served: ServedCluster, resource: Resource, namespace: str | None, query: ListQuery, tables: TableFormat
+    request: Request,
+    served: ServedCluster,
+    resource: Resource,
+    namespace: str | None,
+    query: ListQuery,
+    tables: TableFormat,
 ) -> Response:
     """Return a streaming response of watch events, starting after a resourceVersion or with all objects.
 
@@ -56,9 +65,9 @@ def watch_reply(
     try:
         check_not_future(served.cluster, position, "resourceVersion")
         if _sends_initial_events(query, position):
-            first, position = _initial_events_and_position(served, wanted, query)
+            first, position = _initial_events_and_position(request, served, wanted, query)
         else:
-            first, position = b"", _start_position(served.cluster, position)
+            first, position = iter(()), _start_position(served.cluster, position)
     except Expired as error:
         return Response(encode_watch_error(error), media_type=JSON)
     return StreamingResponse(
@@ -67,11 +76,15 @@ def watch_reply(
 
 
 async def _stream_watch_lines(
-    served: ServedCluster, wanted: Watch, first: bytes, position: int
+    served: ServedCluster, wanted: Watch, first: Iterator[bytes], position: int
 ) -> AsyncIterator[bytes]:
-    if first:
-        yield first
-    async for lines in watch_event_lines(served.broadcast, wanted, position):
+    try:
+        async for lines in releasing_parts(LIST_THREADS.iterate(filter(None, first))):
+            yield lines
+    except GangerError as error:
+        yield encode_watch_error(error)
+        return
+    async for lines in releasing_parts(watch_event_lines(served.broadcast, wanted, position)):
         yield lines
 
 
@@ -93,10 +106,20 @@ def _start_position(cluster: Cluster, position: int) -> int:
     return position or cluster.log.head().position
 
 
-def _initial_events_and_position(served: ServedCluster, wanted: Watch, query: ListQuery) -> tuple[bytes, int]:
-    """Encode an ADDED event for each object, and return them with the list's position."""
-    page = list_objects(served.cluster, wanted.selection, cache=served.lists)
-    lines = encode_watch_events([("ADDED", manifest) for manifest in page.items], wanted)
-    if query.send_initial_events and wanted.bookmarks:
-        lines += encode_bookmark(wanted.resource, page.position, {INITIAL_EVENTS_END: "true"})
-    return lines, page.position
+def _initial_events_and_position(
+    request: Request, served: ServedCluster, wanted: Watch, query: ListQuery
+) -> tuple[Iterator[bytes], int]:
+    """Return the pages of ADDED events for all objects, and the list's position."""
+    lister = Lister(served.cluster, wanted.selection, served.lists)
+
+    def encode(page: ListPage) -> bytes:
+        return encode_watch_events([("ADDED", manifest) for manifest in page.items], wanted)
+
+    def pages_of(candidates: Candidates) -> Iterator[bytes]:
+        with count_as_held(request, candidates.object_count):
+            yield from lister.pages(candidates, encode)
+        if query.send_initial_events and wanted.bookmarks:
+            yield encode_bookmark(wanted.resource, candidates.position, {INITIAL_EVENTS_END: "true"})
+
+    found = lister.copy_candidates(None, None)
+    return pages_of(found), found.position

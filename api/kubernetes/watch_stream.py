@@ -6,7 +6,6 @@ by itself until it has caught up. Source: k8s.io/apiserver, storage/cacher; KEP-
 """
 
 import asyncio
-from bisect import bisect_right
 from collections.abc import AsyncGenerator, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import aclosing
 from typing import Any, Final, TypeAlias
@@ -14,6 +13,7 @@ from typing import Any, Final, TypeAlias
 import msgspec
 from starlette.concurrency import run_in_threadpool
 
+from ganger.api.kubernetes.change_buffer import ChangeBuffer, weigh_changes
 from ganger.api.kubernetes.listing import Selection, matches_selection
 from ganger.api.kubernetes.resource import Resource
 from ganger.api.log_stream import RETRY_S, TRANSIENT_ERRORS, LogGrowthWaiter
@@ -25,9 +25,6 @@ from ganger.worker.error_status import status_body
 
 PAGE: Final = 500
 """Events that are read in one query."""
-
-BUFFERED_CHANGES: Final = 2_000
-"""Changes that are buffered for slower clients."""
 
 MAX_LAGGING_CLIENTS: Final = 8
 """Most clients that may read the log by themselves, since each needs its own State. Others get 410 and must
@@ -41,6 +38,21 @@ INITIAL_EVENTS_END: Final = "k8s.io/initial-events-end"
 _encode = msgspec.json.Encoder().encode
 
 
+class _Cursor:
+    """How far a client is: it has all changes up to `position`, and `further` ones of the next event."""
+
+    def __init__(self, position: int) -> None:
+        self.position = position
+        self.further = 0
+
+    def advance(self, changes: Sequence[ObjectVersions], position: int) -> "ChangeBatch":
+        """Move behind the next `changes`, with which the client has all up to `position`."""
+        if position > self.position:
+            self.position, self.further = position, 0
+        self.further += sum(each.position > position for each in changes)
+        return ChangeBatch(tuple(changes), position)
+
+
 class WatchBroadcaster:
     """Reads a cluster's newest changes once and buffers them for all watches. For one event loop."""
 
@@ -52,9 +64,9 @@ class WatchBroadcaster:
         self._behind = 0
         self._changes: ChangeReader | None = None
         self._reading: asyncio.Future[None] | None = None
-        self._kept: list[ObjectVersions] = []
-        self._begins = self._ends = 0
-        """The positions between which all changes are buffered."""
+        self._buffer = ChangeBuffer(0)
+        self._head_at_opening = 0
+        """No watch times out before it has the changes up to this position."""
 
     async def follow_changes(
         self, position: int, every_s: float, until: float
@@ -64,12 +76,12 @@ class WatchBroadcaster:
         `until` is in the event loop's time. When idle, yields an empty batch every `every_s` seconds. Raises
         Expired if changes are no longer available, as for a slow client. Waits out store outages.
         """
+        cursor = _Cursor(position)
         while not self._tail.closed:
             try:
-                async with aclosing(self._follow_until_error(position, every_s, until)) as progresses:
+                async with aclosing(self._follow_until_error(cursor, every_s, until)) as progresses:
                     async for progress in progresses:
                         self._seen.raise_if_rewound()
-                        position = progress.position
                         yield progress
                 break
             except TRANSIENT_ERRORS:
@@ -80,39 +92,34 @@ class WatchBroadcaster:
             raise Expired(self._seen.loss)
 
     async def _follow_until_error(
-        self, position: int, every_s: float, until: float
+        self, cursor: _Cursor, every_s: float, until: float
     ) -> AsyncGenerator["ChangeBatch"]:
         self._watching += 1
         try:
-            while not self._tail.closed:
+            while cursor.further or not self._tail.closed:
                 if self._changes is None:
-                    await self._await_shared_read(position)
-                if position < self._begins:
-                    async for progress in self._read_older_changes_from_log(position):
-                        position = progress.position
-                        yield progress
-                elif position < self._ends:
-                    progress = self._buffered_changes_after(position)
-                    position = progress.position
-                    yield progress
+                    await self._await_shared_read(cursor.position)
+                if cursor.position < self._buffer.begins:
+                    async with aclosing(self._read_older_changes_from_log(cursor)) as progresses:
+                        async for progress in progresses:
+                            yield progress
+                elif cursor.position < self._buffer.ends:
+                    yield cursor.advance(*self._buffer.batch_after(cursor.position, cursor.further))
+                elif cursor.further or cursor.position < self._head_at_opening:
+                    await self._await_shared_read(cursor.position)
                 else:
                     left = until - asyncio.get_running_loop().time()
                     if left <= 0:
                         return
-                    if await self._tail.wait(position, min(every_s, left)):
-                        await self._await_shared_read(position)
+                    if await self._tail.wait(cursor.position, min(every_s, left)):
+                        await self._await_shared_read(cursor.position)
                     else:
-                        yield ChangeBatch((), position)
+                        yield ChangeBatch((), cursor.position)
         finally:
             self._watching -= 1
             if not self._watching:
                 self._changes = None
-                self._kept = []
-                self._begins = self._ends
-
-    def _buffered_changes_after(self, position: int) -> "ChangeBatch":
-        first = bisect_right(self._kept, position, key=lambda change: change.position)
-        return ChangeBatch(tuple(self._kept[first:]), self._ends)
+                self._buffer = ChangeBuffer(self._buffer.ends)
 
     async def _await_shared_read(self, position: int) -> None:
         """Wait for the next page of events to be buffered, in one read that all waiting clients share."""
@@ -123,34 +130,35 @@ class WatchBroadcaster:
     async def _read_next_page(self, position: int) -> None:
         changes = self._changes
         if changes is None:
-            changes = await run_in_threadpool(self._open_reader, position)
-            self._changes, self._kept = changes, []
-            self._begins = self._ends = changes.position
+            changes, self._head_at_opening = await run_in_threadpool(self._open_reader, position)
+            self._changes, self._buffer = changes, ChangeBuffer(changes.position)
+        buffer = self._buffer
         try:
-            new = await run_in_threadpool(changes.read, PAGE)
+            new = await run_in_threadpool(lambda: weigh_changes(changes.read(PAGE)))
         except GangerError:
             self._changes = None  # it may be ahead of the buffered changes
             raise
-        self._kept += new
-        self._ends = changes.position
-        if len(self._kept) > 2 * BUFFERED_CHANGES:
-            self._begins = self._kept[-BUFFERED_CHANGES - 1].position
-            first = bisect_right(self._kept, self._begins, key=lambda change: change.position)
-            del self._kept[:first]
+        buffer.add(new, changes.position)
 
-    def _open_reader(self, position: int) -> ChangeReader:
-        """Open a reader at `position`, but at most a page behind the head, so no client waits long."""
-        return ChangeReader(self._cluster, max(position, self._cluster.log.head().position - PAGE))
+    def _open_reader(self, position: int) -> tuple[ChangeReader, int]:
+        """Return a reader at `position`, but at most a page behind so no client waits long, and the head."""
+        head = self._cluster.log.head().position
+        return ChangeReader(self._cluster, max(position, head - PAGE)), head
 
-    async def _read_older_changes_from_log(self, position: int) -> AsyncGenerator["ChangeBatch"]:
+    async def _read_older_changes_from_log(self, cursor: _Cursor) -> AsyncGenerator["ChangeBatch"]:
         if self._behind >= MAX_LAGGING_CLIENTS:
-            raise version_too_old_error(position, self._begins)
+            raise version_too_old_error(cursor.position, self._buffer.begins)
         self._behind += 1
         try:
-            changes = await run_in_threadpool(ChangeReader, self._cluster, position)
-            while changes.position < self._begins and not self._tail.closed:
-                new = await run_in_threadpool(changes.read, min(PAGE, self._begins - changes.position))
-                yield ChangeBatch(tuple(new), changes.position)
+            changes = await run_in_threadpool(ChangeReader, self._cluster, cursor.position)
+            known = cursor.further
+            while (missing := self._buffer.begins - changes.position) > 0:
+                if self._tail.closed and not cursor.further:
+                    return
+                new = await run_in_threadpool(changes.read, min(PAGE, missing))
+                yield cursor.advance(new[known:], changes.position)
+                known = max(known - len(new), 0)
+            yield ChangeBatch((), cursor.position)  # so that a quiet watch does not keep the last page
         finally:
             self._behind -= 1
 

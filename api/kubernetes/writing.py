@@ -1,7 +1,7 @@
 """Requests that change objects or the configuration, and their answers: POST, PUT, PATCH and DELETE."""
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import Any, Final, TypeVar
@@ -12,9 +12,7 @@ from fastapi.responses import Response
 from ganger.api.bodies import ensure_type_meta, json_size
 from ganger.api.body_turns import MAX_BODY_BYTES, SMALL_BODY_BYTES, BodyTurn
 from ganger.api.errors import RequestEntityTooLarge, bad_value_error
-from ganger.api.kubernetes.listing import ListPage
 from ganger.api.kubernetes.patches import Change
-from ganger.api.kubernetes.reading import page_to_list_body
 from ganger.api.kubernetes.resource import Resource
 from ganger.api.kubernetes.unknown_fields import FieldValidation
 from ganger.api.replies import json_reply
@@ -243,22 +241,23 @@ async def delete(
     return _object_response(resource, answer)
 
 
-async def delete_collection(
-    served: ServedCluster, resource: Resource, found: ListPage, options: DeleteOptions, *, dry_run: bool
-) -> Response:
-    """Delete each listed object, and respond with the original list. Raises the errors of `delete`."""
+async def delete_each(
+    served: ServedCluster,
+    resource: Resource,
+    names: Iterable[tuple[str | None, str]],
+    options: DeleteOptions,
+    *,
+    dry_run: bool,
+) -> None:
+    """Delete the object of each namespace and name. Raises the errors of `delete`."""
 
-    async def delete_one(manifest: dict[str, Any]) -> None:
-        metadata = manifest["metadata"]
+    async def delete_one(namespace: str | None, name: str) -> None:
         try:
-            await delete(
-                served, resource, metadata.get("namespace"), metadata["name"], options, dry_run=dry_run
-            )
+            await delete(served, resource, namespace, name, options, dry_run=dry_run)
         except NotFound as gone:  # another client was faster
             drop_tracebacks(gone)
 
-    await asyncio.gather(*map(delete_one, found.items))
-    return json_reply(page_to_list_body(found, resource))
+    await asyncio.gather(*(delete_one(*each) for each in names))
 
 
 async def replace_configuration(

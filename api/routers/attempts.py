@@ -27,6 +27,7 @@ from ganger.history.selection import EventSelection, parse_period, select_decisi
 from ganger.interpreting.describing.event_summaries import OUTCOME_LABELS
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT, EventLog
+from ganger.store.page_size import size_of_event, take_page
 from ganger.worker.cluster import Cluster
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=LogScanRoute)
@@ -76,8 +77,8 @@ def attempts(request: Request, served: ExistingCluster, query: Annotated[Attempt
     check_not_future(served.cluster, query.after, "after")
     served.cluster.refresh_if_empty()
     found = _matching_attempts(request, served.cluster, query)
-    page = list(islice(found, query.limit))
-    more = len(page) == query.limit and next(found, None) is not None
+    page = take_page(islice(found, query.limit), size_of_event)
+    more = next(found, None) is not None
     period = parse_period(served.cluster, EventSelection(since=query.since, until=query.until))
     require_unpruned(served.cluster.log, query.after, period_after=period.after)
     return raw_json_reply(encode_event_list(page, next=page[-1].position if more else None))

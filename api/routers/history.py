@@ -45,10 +45,11 @@ from ganger.worker.cluster import Cluster
 
 
 class StoryRoute(LimitedRoute):
-    """A route with a concurrency limit only for its views in words, which can need past States."""
+    """A route whose views in words are slow questions, since they can need past States."""
 
     def concurrency_limit_for(self, request: Request) -> ConcurrencyLimit | None:
-        return concurrency_limits_of(request).questions if "view" in request.query_params else None
+        limits = concurrency_limits_of(request)
+        return limits.questions if "view" in request.query_params else limits.pages
 
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=StoryRoute)
@@ -87,6 +88,7 @@ class HistoryQuery(BaseModel):
             before=self.before,
             limit=self.limit,
             newest_first=self.order == "newest",
+            ends_when_full=True,
         )
 
 

@@ -1,6 +1,7 @@
 """The event log: its events as they are stored, its head, and following it."""
 
 from functools import partial
+from itertools import chain
 from typing import Annotated, Any, Final
 
 import msgspec
@@ -15,12 +16,12 @@ from ganger.api.line_streams import NDJSON, LineStream
 from ganger.api.log_stream import (
     MEDIA_TYPE,
     event_stream_reply,
-    iterate_filtered_events,
-    read_filtered_events,
+    iterate_filtered_lines,
+    read_filtered_page,
     resolve_start_position,
     stream_sse_events,
 )
-from ganger.api.replies import JSON, encode_log_item, encode_log_page, json_reply, raw_json_reply
+from ganger.api.replies import JSON, encode_log_lines, encode_log_page, json_reply, raw_json_reply
 from ganger.api.schemas import Entry, Head, openapi_responses
 from ganger.api.selection_query import SelectionQuery
 from ganger.api.served_cluster import ExistingCluster
@@ -29,8 +30,7 @@ from ganger.api.url_parameters import TYPES_HELP, Position, check_event_types, c
 from ganger.domain.errors import Expired
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.history.log_pages import LogPage
-from ganger.history.selection import parse_period, sorted_object_events
-from ganger.store.chain import StoredEvent
+from ganger.history.selection import object_event_positions, parse_period
 from ganger.worker.cluster import Cluster
 
 PAGE_SIZE: Final = 100
@@ -63,7 +63,10 @@ class _LogRoute(LimitedRoute):
     """A route that is limited like a long list if it must search for a name."""
 
     def concurrency_limit_for(self, request: Request) -> ConcurrencyLimit | None:
-        return concurrency_limits_of(request).lists if request.query_params.get("object") else None
+        limits = concurrency_limits_of(request)
+        if request.query_params.get("object"):
+            return limits.lists
+        return None if request.scope["path"].endswith("/head") else limits.pages
 
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=_LogRoute)
@@ -93,7 +96,7 @@ def log(
         raise bad_value_error("until", query.until, "cannot be used with a stream, which has no end")
     subjects = [parse_subject(request, each, "subject") for each in query.subject]
     wanted = query.to_selection(request, cluster)
-    of_object = None if wanted.object is None else partial(sorted_object_events, cluster, wanted.object)
+    of_object = None if wanted.object is None else partial(object_event_positions, cluster, wanted.object)
     period = parse_period(cluster, wanted)
     start = _start_position(cluster, query.after, last_event_id if is_stream else None)
     after = max(start, period.after)
@@ -101,26 +104,21 @@ def log(
         frames = stream_sse_events(cluster.log, served.tail, after, subjects, query.type, of_object)
         return event_stream_reply(frames)
     if NDJSON in accept and query.limit is None:
-        events = iterate_filtered_events(
+        pages = iterate_filtered_lines(
             cluster.log, after, subjects, query.type, until=period.last, of_object=of_object
         )
-        return LineStream(map(_ndjson_line, events))
+        first = next(pages, b"")  # at once, so that its errors can decide the status
+        return LineStream(chain(iter([first]), pages))
     limit = query.limit or PAGE_SIZE
-    found = read_filtered_events(
-        cluster.log, after, limit + 1, subjects, query.type, until=period.last, of_object=of_object
+    page, following = read_filtered_page(
+        cluster.log, after, limit, subjects, query.type, until=period.last, of_object=of_object
     )
-    page = found[:limit]
-    following = page[-1].position if len(found) > limit else None
     if NDJSON not in accept:
         return raw_json_reply(encode_log_page(page, next=following))
-    reply = Response(b"".join(map(_ndjson_line, page)), media_type=NDJSON)
+    reply = Response(encode_log_lines(page), media_type=NDJSON)
     if following is not None:
         reply.headers["Link"] = f'<?{request.url.include_query_params(after=following).query}>; rel="next"'
     return reply
-
-
-def _ndjson_line(event: StoredEvent) -> bytes:
-    return encode_log_item(event) + b"\n"
 
 
 def _start_position(cluster: Cluster, after: int, last_event_id: str | None) -> int:

@@ -8,6 +8,7 @@ from fastapi.responses import Response
 from pydantic import BaseModel, Field
 from starlette.concurrency import run_in_threadpool
 
+from ganger.api.answer_parts import LIST_THREADS
 from ganger.api.bodies import json_size, parse_body_object, read_manifest
 from ganger.api.body_turns import SMALL_BODY_BYTES, body_turn_of
 from ganger.api.concurrency_limits import (
@@ -17,7 +18,8 @@ from ganger.api.concurrency_limits import (
     needs_past_state,
 )
 from ganger.api.kubernetes import writing
-from ganger.api.kubernetes.listing import list_objects
+from ganger.api.kubernetes.listing import Lister, ListPage
+from ganger.api.kubernetes.long_lists import whole_list_reply
 from ganger.api.kubernetes.object_schemas import (
     PATCH_BODY,
     UNTYPED_BODY,
@@ -29,7 +31,9 @@ from ganger.api.kubernetes.patches import Change, read_patch
 from ganger.api.kubernetes.reading import (
     GetQuery,
     ListQuery,
+    OpenList,
     Selectors,
+    StateAndTime,
     get_object,
     page_to_list_body,
     parse_selection,
@@ -118,11 +122,11 @@ async def _list_with_concurrency_limit(
     request: Request, served: ServedCluster, resource: Resource, namespace: str | None, query: ListQuery
 ) -> Response:
     listed = partial(_list_or_watch, request, served, resource, namespace, query)
-    if needs_past_state(request) or not _is_expensive_list_request(
-        served.cluster.count(resource.kind), query
-    ):
+    if needs_past_state(request):
         return await run_in_threadpool(listed)
-    async with concurrency_limits_of(request).lists.acquire(request):
+    limits = concurrency_limits_of(request)
+    is_expensive = _is_expensive_list_request(served.cluster.count(resource.kind), query)
+    async with (limits.lists if is_expensive else limits.pages).acquire(request):
         return await run_in_threadpool(listed)
 
 
@@ -137,11 +141,19 @@ def _list_or_watch(
 ) -> Response:
     tables = TableFormat(request)
     if query.watch:
-        return watch_reply(served, resource, namespace, query, tables)
+        return watch_reply(request, served, resource, namespace, query, tables)
     validate_list_options(query)
     needs_state = tables.wanted and table_needs_cluster_state(resource.kind)
-    page, view = read_list_page(served, resource, namespace, query, needs_state=needs_state)
-    return tables.list_reply(served.cluster, resource, page_to_list_body(page, resource), view)
+    opened = read_list_page(served, resource, namespace, query, needs_state=needs_state)
+    if query.limit:
+        return tables.list_reply(
+            served.cluster, resource, page_to_list_body(opened.page, resource), opened.view
+        )
+    if needs_state and opened.page.resume is not None and opened.view.state is None:
+        with served.cluster.lock:  # the columns depend on the State, and all pages must have the same
+            opened = opened._replace(view=StateAndTime(served.cluster.state.fork(share_pods=False)))
+    form = partial(tables.list_body, served.cluster, resource, view=opened.view)
+    return whole_list_reply(request, resource, opened, form)
 
 
 def _add_get_route(router: APIRouter, resource: Resource, path: str, called: str) -> None:
@@ -205,8 +217,19 @@ def _add_delete_collection_route(router: APIRouter, resource: Resource) -> None:
         options = parse_delete_options(await parse_body_object(request), grace=query.grace_period_seconds)
         dry = writing.is_dry_run([*options.dry_run, *(query.dry_run or ())])
         selection = parse_selection(resource, _path_namespace(request), query)
-        found = await run_in_threadpool(list_objects, served.cluster, selection)
-        return await writing.delete_collection(served, resource, found, options, dry_run=dry)
+        lister = Lister(served.cluster, selection, served.lists)
+        found = await run_in_threadpool(lister.copy_candidates, None, None)
+        async for names in LIST_THREADS.iterate(lister.pages(found, _namespaces_and_names)):
+            await writing.delete_each(served, resource, names, options, dry_run=dry)
+        return await LIST_THREADS.run(
+            lambda: whole_list_reply(
+                request, resource, OpenList(lister, found, lister.page(found), StateAndTime())
+            )
+        )
+
+
+def _namespaces_and_names(page: ListPage) -> list[tuple[str | None, str]]:
+    return [(each["metadata"].get("namespace"), each["metadata"]["name"]) for each in page.items]
 
 
 def _add_put_and_patch_routes(

@@ -99,6 +99,16 @@ def redact_page_values(
     return {name: redact_value(value, texts) for name, value in values.items()}
 
 
+def redact_streamed_json(request: Mapping[str, Any], part: dict[str, Any]) -> dict[str, Any]:
+    """Redact a part of a JSON document that is streamed. Each part must pass through here. It can block."""
+    answer = request.get(_ANSWER)
+    if answer is None:
+        return part
+    answer.is_filtered_page = True
+    plain = msgspec.json.decode(msgspec.json.encode(part))
+    return dict(redact_value(plain, answer.make_text_redactor(is_refusal=False)))
+
+
 def show_own_names(request: Mapping[str, Any], jobs: Iterable[JobRow]) -> None:
     """Show the namespaces and queues of the user's jobs, which the index lacks if they come from a cache."""
     if (answer := request.get(_ANSWER)) is not None:
@@ -250,6 +260,8 @@ class _RedactingResponse:
         media_type = self._headers.get("content-type", "").partition(";")[0]
         if media_type == "text/html" and self.is_filtered_page:
             return humanize_hidden_names(_HIDDEN_LINK.sub(r"<span>\1</span>", body.decode())).encode()
+        if media_type == "application/json" and self.is_filtered_page and self._is_stream:
+            return body
         texts = self.make_text_redactor(is_refusal=self._start["status"] in _REFUSALS)
         if media_type == "text/plain":
             return texts(body.decode()).encode()

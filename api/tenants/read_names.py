@@ -76,7 +76,8 @@ class ReadNames(NameIndex):
         """Index the manifests that the loaded States have in a namespace."""
         if unread := self._unread_manifests.get(namespace):
             positions = list(unread)
-            self._index_intact(self._cluster.log.scan_positions(positions))
+            for page in self._cluster.log.pages_of_positions(positions):
+                self._index_intact(self._cluster.log.scan_positions(page))
             unread.difference_update(positions)
 
     def is_cluster_wide_word(self, word: str) -> bool:

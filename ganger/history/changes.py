@@ -1,7 +1,8 @@
 """The changes by each event: every changed object as a user reads it, before and after."""
 
 import copy
-from collections.abc import Iterator, Mapping
+from collections import Counter, deque
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -12,6 +13,7 @@ from ganger.domain.reducer import fold
 from ganger.domain.state.budgets import BudgetCounts
 from ganger.domain.state.conditions import is_incomplete_condition_due, pod_condition_messages
 from ganger.domain.state.state import State
+from ganger.store.page_size import size_of_event, take_page
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import (
     SystemClass,
@@ -24,6 +26,8 @@ from ganger.worker.object_views import (
 )
 
 POD = "Pod"
+
+_CHANGES_AT_A_TIME = 2_000
 
 
 @dataclass(frozen=True)
@@ -67,29 +71,48 @@ class ChangeReader:
     def __init__(self, cluster: Cluster, position: int) -> None:
         self._cluster = cluster
         self._state = cluster.state_at(position)
+        self._unreturned: deque[RecordChange] = deque()
+        self._sizes: Counter[int] = Counter()
 
     @property
     def position(self) -> int:
-        return self._state.position
+        """The position up to which all changes were returned. Some of the next event may have been, too."""
+        return self._unreturned[0].position - 1 if self._unreturned else self._state.position
 
     def read(self, most: int) -> list[ObjectVersions]:
-        """Advance by up to `most` log events, and return the object changes they caused, in order."""
-        steps = [
-            step
-            for each in self._cluster.log.read(self.position, self.position + most)
-            for step in apply_event_and_list_changes(
-                self._state, EVENT_READER.decode_event(each.type, each.line)
-            )
-        ]
-        manifests = self._cluster.manifests_at(
-            {
-                side.record.manifest
-                for step in steps
-                for side in step.existing_versions()
-                if not isinstance(side.record, SystemClass)
-            }
-        )
-        return [_to_object_versions(step, manifests) for step in steps]
+        """Advance by up to `most` log events, and return the object changes they caused, in order.
+
+        Their manifests fit into a page. If those of one event do not, the next calls return the rest.
+        """
+        if not self._unreturned:
+            self._apply_events(most)
+        steps = take_page(self._unreturned, self._size_of)
+        if len(steps) < len(self._unreturned):
+            cut = self._unreturned[len(steps)].position
+            steps = [each for each in steps if each.position < cut] or steps
+        manifests = self._cluster.manifests_at(_manifest_positions(steps))
+        return [_to_object_versions(self._unreturned.popleft(), manifests) for _ in steps]
+
+    def _apply_events(self, most: int) -> None:
+        events = self._cluster.log.read(self.position, self.position + most)
+        for each in take_page(events, size_of_event):
+            event = EVENT_READER.decode_event(each.type, each.line)
+            self._unreturned += apply_event_and_list_changes(self._state, event)
+            if len(self._unreturned) >= _CHANGES_AT_A_TIME:
+                break
+        self._sizes = self._cluster.log.line_sizes(_manifest_positions(self._unreturned))
+
+    def _size_of(self, step: RecordChange) -> int:
+        return sum(self._sizes[each] for each in _manifest_positions([step]))
+
+
+def _manifest_positions(steps: Iterable[RecordChange]) -> set[int]:
+    return {
+        side.record.manifest
+        for step in steps
+        for side in step.existing_versions()
+        if not isinstance(side.record, SystemClass)
+    }
 
 
 def apply_event_and_list_changes(state: State, event: ev.Event) -> list[RecordChange]:

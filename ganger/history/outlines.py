@@ -24,7 +24,8 @@ from ganger.store.skipped_damage import skipped_events
 from ganger.worker.cluster import Cluster
 
 _OUTLINES_IN_MEMORY: Final = 64
-"""For each cluster. An outline takes up to 32 bytes for each event."""
+_EVENTS_IN_MEMORY: Final = 1_000_000
+"""For all outlines of a cluster, which take up to 32 bytes for each event. A longer one is kept alone."""
 
 _Topic: TypeAlias = tuple[str, ...]
 
@@ -50,6 +51,10 @@ class Outline:
             self._positions_by_type[stored.type].append(stored.position)
             if with_context:
                 self._add_context(stored, newest)
+
+    @property
+    def event_count(self) -> int:
+        return len(self._positions)
 
     def _add_context(self, stored: StoredEvent, newest: dict[_Topic, int]) -> None:
         predecessor = binding = 0
@@ -131,9 +136,14 @@ def new_outline(excerpt: Excerpt, *, with_context: bool) -> Outline:
         kept.pop(key, None)
         if not skipped_events():
             kept[key] = outline
-        if len(kept) > _OUTLINES_IN_MEMORY:
+        while _are_too_many(kept.values()):
             del kept[next(iter(kept))]
     return outline
+
+
+def _are_too_many(outlines: Collection[Outline]) -> bool:
+    events = sum(each.event_count for each in outlines)
+    return len(outlines) > (_OUTLINES_IN_MEMORY if events <= _EVENTS_IN_MEMORY else 1)
 
 
 def _key_of(excerpt: Excerpt, with_context: bool) -> Hashable:

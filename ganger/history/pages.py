@@ -7,11 +7,14 @@ from itertools import islice
 from operator import attrgetter
 from typing import Final, Generic, NamedTuple, TypeVar
 
+import msgspec
+
 from ganger.history.excerpt import Excerpt
 from ganger.history.history import HistoryEntry, to_history_entries
 from ganger.history.outlines import Outline, kept_outline, new_outline
 from ganger.store.chain import StoredEvent
 from ganger.store.log import PAGE
+from ganger.store.page_size import take_page
 
 _Item = TypeVar("_Item", StoredEvent, HistoryEntry)
 
@@ -30,6 +33,8 @@ class PageRequest:
     before: int | None = None
     limit: int | None = None
     newest_first: bool = False
+    ends_when_full: bool = False
+    """Whether a page of `PAGE_BYTES` ends before its `limit`."""
 
 
 class Page(NamedTuple, Generic[_Item]):
@@ -106,16 +111,23 @@ def _runs_of_positions(excerpt: Excerpt, outline: Outline, request: PageRequest)
     positions = outline.positions(after, last, request.types, newest_first=request.newest_first)
     size = PAGE if request.limit is None else min(max(request.limit + 1, _FEWEST_EVENTS_IN_A_READ), PAGE)
     while run := list(islice(positions, size)):
-        yield run
+        yield from excerpt.cluster.log.pages_of_positions(run)
 
 
 def _take_page(in_order: Iterable[_Item], request: PageRequest) -> Page[_Item]:
     limit = request.limit
     wanted = (each for each in in_order if _is_wanted(each, request))
-    items = list(islice(wanted, None if limit is None else limit + 1))
-    if limit is None or len(items) <= limit:
-        return Page(items, None)
-    return Page(items[:limit], items[limit - 1].position)
+    if limit is None:
+        return Page(list(wanted), None)
+    if request.ends_when_full:
+        items = take_page(islice(wanted, limit), _size_of)
+    else:
+        items = list(islice(wanted, limit))
+    return Page(items, None if next(wanted, None) is None else items[-1].position)
+
+
+def _size_of(item: StoredEvent | HistoryEntry) -> int:
+    return len(item.line if isinstance(item, StoredEvent) else msgspec.json.encode(item))
 
 
 def _is_wanted(item: StoredEvent | HistoryEntry, request: PageRequest) -> bool:

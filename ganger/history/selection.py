@@ -99,7 +99,9 @@ def select_decisions(
     events: Iterator[StoredEvent]
     if wanted.object is not None:
         require_schedulable(wanted.object)
-        events = reversed(sorted_object_events(cluster, wanted.object, after, last))
+        positions = object_event_positions(cluster, wanted.object, after, last)[::-1]
+        pages = map(cluster.log.events_at_positions, cluster.log.pages_of_positions(positions))
+        events = (event for page in pages for event in reversed(page))
     elif subject is not None:
         events = cluster.log.history(subject, after=after, until=last, newest_first=True)
     else:
@@ -119,9 +121,11 @@ def require_schedulable(ref: Ref) -> None:
         raise invalid_value_error("object", ref.subject, rule)
 
 
-def sorted_object_events(cluster: Cluster, ref: Ref, after: int, last: int) -> list[StoredEvent]:
-    """Return the `object_events` with positions in (`after`, `last`], each once, the oldest first."""
-    return sorted({each for each in object_events(cluster, ref, after=after) if each.position <= last})
+def object_event_positions(cluster: Cluster, ref: Ref, after: int, last: int) -> list[int]:
+    """Return the positions of the `object_events` in (`after`, `last`], each once, the oldest first."""
+    return sorted(
+        {each.position for each in object_events(cluster, ref, after=after) if each.position <= last}
+    )
 
 
 def object_events(cluster: Cluster, ref: Ref, *, after: int = 0) -> Iterator[StoredEvent]:

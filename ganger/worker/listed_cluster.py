@@ -5,7 +5,8 @@ database or the hash chain, such as a fork, makes the log write itself into a st
 """
 
 from bisect import bisect_right
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from itertools import groupby, islice
 from typing import TYPE_CHECKING
@@ -83,6 +84,9 @@ class UnwrittenLog(EventLog):
         return [
             self._encode_event_at(each) for each in sorted(set(positions)) if 0 < each <= len(self.events)
         ]
+
+    def line_sizes(self, positions: Iterable[int]) -> Counter[int]:
+        return Counter()  # its events are in memory already
 
     def events_with_their_subject(
         self, names: Sequence[str], *, after: int = 0, until: int

@@ -6,6 +6,7 @@ and backups have the plain bytes. Stores depend on the dictionary, so it never c
 
 import threading
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import cache
 from pathlib import Path
 from typing import Final
@@ -16,6 +17,9 @@ from ganger.domain.errors import CorruptLog
 from ganger.store.rows import EventRow
 
 DICTIONARY: Final = Path(__file__).with_name("lines-40001.zdict")
+
+HEADER_BYTES: Final = 18
+"""The longest header of a zstd frame."""
 
 _OBSERVED: Final = b'{"actor":"observer"'
 _FRAME: Final = zstandard.FRAME_HEADER
@@ -47,6 +51,14 @@ def decompress_line(stored: bytes, position: int) -> bytes:
         return _zstd_contexts().decompress(stored)
     except (zstandard.ZstdError, TypeError) as error:
         raise CorruptLog(f"the line cannot be decompressed: {error}", position=position) from error
+
+
+def plain_size(beginning: object, stored_size: int) -> int:
+    """Return the size of a line after decompression, from its first `HEADER_BYTES` or more."""
+    if isinstance(beginning, bytes) and beginning.startswith(_FRAME):
+        with suppress(zstandard.ZstdError):  # `decompress_line` reports the damage
+            return max(zstandard.frame_content_size(beginning), stored_size)
+    return stored_size
 
 
 class _Zstd(threading.local):

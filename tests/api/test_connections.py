@@ -17,6 +17,7 @@ from ganger.api.idle_connections import (
     IdleConnections,
     TimeLimitedConnection,
 )
+from ganger.api.unread_answers import UnreadAnswers
 
 HEAD = b"GET / HTTP/1.1\r\nHost: localhost\r\n"
 BODY = b"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 99999\r\n\r\n"
@@ -63,6 +64,7 @@ class Clients:
         wire = FakeTransport()
         connection = TimeLimitedConnection(
             idle=self._idle,
+            unread=UnreadAnswers(),
             later=self._put_off,
             config=self._config,
             server_state=ServerState(),

@@ -8,7 +8,7 @@ import pytest
 from ganger.api.log_stream import MEDIA_TYPE, stream_sse_events
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
-from ganger.history.selection import sorted_object_events
+from ganger.history.selection import object_event_positions
 from support.objects.build import composite, group, node, pod
 from support.running.api_world import GANGER_V1
 
@@ -76,7 +76,7 @@ def test_log_is_paged_within_the_selection(api, rejected):
 
 def test_stream_follows_an_object_and_has_no_end(api, rejected):
     cluster = api.served.cluster
-    child = partial(sorted_object_events, cluster, Ref("PodGroup", "default", "right"))
+    child = partial(object_event_positions, cluster, Ref("PodGroup", "default", "right"))
 
     async def first_frames():
         return await anext(stream_sse_events(cluster.log, api.served.tail, rejected[1], of_object=child))

@@ -48,10 +48,7 @@ def test_export_streams_in_chunks_and_concurrent_exports_get_429(
     assert api.client.get(EXPORT).status_code == 200
 
 
-@pytest.mark.parametrize("client", ["leaves", "stops reading"])
-def test_disconnected_or_stalled_client_frees_its_export_slot(
-    api: Api, monkeypatch: pytest.MonkeyPatch, client: str
-) -> None:
+def test_disconnected_client_frees_its_export_slot(api: Api) -> None:
     api.post(PODS, pod("a"))
     api.app.state.slots.exports = ConcurrencyLimit(made=1, waiting=0)
 
@@ -64,16 +61,12 @@ def test_disconnected_or_stalled_client_frees_its_export_slot(
 
         async def send(message: Message) -> None:
             if message.get("body"):
-                if client == "leaves":
-                    has_left.set()
+                has_left.set()
                 await asyncio.Event().wait()
 
         await asyncio.wait_for(api.app(dict(SCOPE), receive, send), 30)
 
-    with monkeypatch.context() as patch:
-        if client == "stops reading":
-            patch.setattr(line_streams, "STALLED_S", 0)
-        asyncio.run(ask())
+    asyncio.run(ask())
     assert api.client.get(EXPORT).status_code == 200
 
 

@@ -10,7 +10,8 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from ganger.api.clusters import Clusters
-from ganger.api.kubernetes.listing import Selection, list_objects, parse_field_selector, parse_label_selector
+from ganger.api.kubernetes.list_cache import ListCache
+from ganger.api.kubernetes.listing import Lister, Selection, parse_field_selector, parse_label_selector
 from ganger.api.kubernetes.resource import Resource, stored_resources
 from ganger.api.kubernetes.watch_stream import Watch, WatchBroadcaster, watch_event_lines
 from ganger.api.log_stream import LogGrowthWaiter
@@ -391,7 +392,7 @@ def test_a_watch_loses_nothing_while_the_store_cannot_be_read(
 def narrow(monkeypatch: pytest.MonkeyPatch) -> None:
     """Pages of two events, and no more than two changes kept."""
     monkeypatch.setattr("ganger.api.kubernetes.watch_stream.PAGE", 2)
-    monkeypatch.setattr("ganger.api.kubernetes.watch_stream.BUFFERED_CHANGES", 2)
+    monkeypatch.setattr("ganger.api.kubernetes.change_buffer.BUFFERED_CHANGES", 2)
 
 
 @pytest.mark.slow(one_in=2)
@@ -449,7 +450,8 @@ async def _read_all(lines: AsyncIterator[bytes]) -> list[dict[str, Any]]:
 
 
 def _objects(cluster: Cluster, selection: Selection, state: State) -> dict[str, Any]:
-    return {_key(shown): shown for shown in list_objects(cluster, selection, state=state).items}
+    lister = Lister(cluster, selection, ListCache())
+    return {_key(shown): shown for shown in lister.page(lister.copy_candidates(state, None)).items}
 
 
 def _key(shown: dict[str, Any]) -> str:

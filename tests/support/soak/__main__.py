@@ -31,6 +31,7 @@ SCENARIOS = (
     "mixed",
     "poison",
     "starve",
+    "memory",
     "clusters",
     "backups",
     "scheduler",
