@@ -33,6 +33,7 @@ from ganger.store.engine import open_store
 from ganger.store.space import SpaceWatch, watch_space
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
+from ganger.worker.heap import use_one_malloc_arena
 from ganger.worker.listed_cluster import ListedCluster
 
 _GC_THRESHOLD: Final = 50_000
@@ -64,6 +65,7 @@ def bind_port_and_load_auth(options: ServerOptions, cluster_name: str) -> Iterat
 
     Raises CannotListen, or the errors of `access_policy_from_options`.
     """
+    use_one_malloc_arena()
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
     logging.getLogger("alembic").setLevel(logging.WARNING)
     check_tls(options.tls_cert, options.tls_key)

@@ -82,9 +82,12 @@ class TenantFilter:
             await self._app(scope, receive, send)
             return
         answer = scope[_ANSWER] = _RedactingResponse(scope, receive, send)
-        with without_namesake_hints():
-            await self._app(scope, answer.receive, answer.send)
-        await answer.send_buffered_body()
+        try:
+            with without_namesake_hints():
+                await self._app(scope, answer.receive, answer.send)
+            await answer.send_buffered_body()
+        finally:
+            answer.drop_bodies()
 
 
 def redact_page_values(
@@ -235,6 +238,10 @@ class _RedactingResponse:
         self._headers["content-length"] = str(len(body))
         await self._send(self._start)
         await self._send({"type": "http.response.body", "body": body})
+
+    def drop_bodies(self) -> None:
+        """Free the request and the answer. This object and its scope wait for the garbage collector."""
+        self._request, self._unsent = bytearray(), b""
 
     @property
     def _headers(self) -> MutableHeaders:

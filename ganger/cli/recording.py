@@ -1,8 +1,6 @@
 """The threads of `ganger record` and `ganger schedule`: the recorder, its reports, and a server beside it."""
 
-import ctypes
 import os
-import platform
 import signal
 import time
 from collections.abc import Callable, Iterator
@@ -29,9 +27,6 @@ from ganger.worker.cluster import Cluster
 
 REPORT_EVERY_S: Final = 60
 PROGRESS_EVERY_S: Final = 2
-
-_M_ARENA_MAX: Final = -8
-"""The parameter of `mallopt`, from glibc's malloc.h."""
 
 
 class RecorderOrScheduler(Protocol):
@@ -181,13 +176,3 @@ def _print_progress_loop(progress: RecorderProgress, done: Event) -> None:
         if not any(kind.listing for kind in figures.kinds.values()):
             every_s = REPORT_EVERY_S
         before, since = figures, now
-
-
-def use_one_malloc_arena() -> None:
-    """Let the threads that start later share one heap, so that the memory does not grow for hours.
-
-    By default, glibc has up to eight heaps for each core, and each heap retains the memory of its largest
-    scrape. Python runs one thread at a time, so more heaps gain no speed. MALLOC_ARENA_MAX overrides this.
-    """
-    if "MALLOC_ARENA_MAX" not in os.environ and platform.libc_ver()[0] == "glibc":
-        ctypes.CDLL(None).mallopt(_M_ARENA_MAX, 1)

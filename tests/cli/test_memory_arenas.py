@@ -1,4 +1,4 @@
-"""The threads of `record` and `schedule` share one heap of glibc."""
+"""The threads of `serve`, `record` and `schedule` share one heap of glibc."""
 
 import os
 import platform
@@ -9,7 +9,7 @@ import pytest
 
 PROGRAM = """
 import ctypes, threading
-from ganger.cli.recording import use_one_malloc_arena
+from ganger.worker.heap import use_one_malloc_arena
 
 use_one_malloc_arena()
 together = threading.Barrier(4)

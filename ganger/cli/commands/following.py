@@ -126,7 +126,6 @@ def run_recorder_until_signal(
             run_recorder_thread,
             serve_metrics,
             serve_until_shutdown,
-            use_one_malloc_arena,
         )
         from ganger.exporting.retention import prune_in_background
         from ganger.questions.open_cluster import open_for_writing
@@ -135,6 +134,7 @@ def run_recorder_until_signal(
         from ganger.sources.api_server.link import ServerLink
         from ganger.sources.api_server.opening import resolve_cluster_access
         from ganger.store.space import watch_space
+        from ganger.worker.heap import use_one_malloc_arena
 
         def connect() -> ApiClient:
             access = resolve_cluster_access(context, kubeconfig, overrides=settings.overrides)

@@ -57,9 +57,9 @@ def run(harness: Harness) -> None:
         clients = _CostlyClients(harness, server)
         with watching(server, 2), writing(server, acknowledged, harness.random, 2), clients.working():
             for _ in harness.rounds(least=3):
-                harness.start_gang(server, MOST_S, "beside clients that cost much memory")
                 if server.process.poll() is not None:
                     break
+                harness.start_gang(server, MOST_S, "beside clients that cost much memory")
                 time.sleep(_PAUSE_S)
         harness.figures.check(server.process.poll() is None, "the server has ended")
     dropped = sum("was dropped" in line for line in server.told)
