@@ -287,7 +287,7 @@ class EventLog:
         """Return the bytes of the stored event at each position, without loading it; 0 if there is none."""
         wanted, sizes = sorted(set(positions)), Counter[int]()
         for start in range(0, len(wanted), PAGE):
-            with self._read_transaction() as connection:
+            with self.store.read_transaction() as connection:
                 sizes.update(self._reader.line_sizes(connection, wanted[start : start + PAGE]))
         return sizes
 
