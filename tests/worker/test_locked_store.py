@@ -5,6 +5,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import ExitStack, closing, contextmanager
+from functools import partial
 
 import psycopg
 import pytest
@@ -16,7 +17,8 @@ from ganger.store import clock_skew, patience
 from ganger.store.databases import postgres
 from ganger.store.engine import open_store
 from ganger.store.errors import StoreLocked
-from ganger.worker import atomic_commit, folded_log
+from ganger.worker import atomic_commit, folded_log, lending_lock
+from ganger.worker.batch import Batch
 from ganger.worker.clocks import SystemClock, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
@@ -300,3 +302,44 @@ def test_a_writer_that_has_locked_the_log_needs_no_second_connection(postgres_ur
 
         assert [each.position for each in cluster.write_in_turn(write)] == [2]
         assert not checkouts
+
+
+@pytest.mark.slow
+def test_two_busy_servers_that_always_lend_lose_and_overbook_nothing(store, threads, monkeypatch):
+    monkeypatch.setattr(atomic_commit, "LEND_AFTER_S", 0)
+    monkeypatch.setattr(atomic_commit, "LEND_LATE_S", 0)
+    monkeypatch.setattr(lending_lock, "_POLL_S", 0.001)
+    ended = threading.Event()
+
+    def repeat(step):
+        while not ended.wait(0.001):
+            step()
+
+    def write(cluster, prefix):
+        requests = RequestBatcher(cluster, threads)
+        replies = [
+            requests.submit(
+                partial(Batch.create, manifest=pod(f"{prefix}{n}", cpu="1"), namespace=None)
+            ).result()
+            for n in range(30)
+        ]
+        return [int(each.shown["metadata"]["resourceVersion"]) for each in replies]
+
+    with closing(store.open_writable_twin()) as twin:
+        one, other = open_cluster(store), open_cluster(twin)
+        heard = heard_positions(one), heard_positions(other)
+        one.apply([node("a", cpu="40")])
+        worker = Worker(one)
+        loops = [threads.submit(repeat, step) for step in (worker.step, one.refresh, other.refresh)]
+        try:
+            first, second = threads.map(write, (one, other), "pq", timeout=2 * TIMEOUT_S)
+        finally:
+            ended.set()
+        for loop in loops:
+            loop.result(TIMEOUT_S)
+        while worker.step():
+            pass
+        assert sorted(first + second) == [each.position for each in one.log.events_of_type("PodAdded")]
+        assert sum(each.phase == "Running" for each in one.state.pods.values()) == 40
+        assert_equals_its_log(one, heard[0])
+        assert_equals_its_log(other, heard[1])
