@@ -38,7 +38,7 @@ _CLOCK: Final = re.compile(r"(?:(\d{1,5})(?:-| days?,? ))?(\d{1,6}):([0-5]\d):([
 _YEAR_FIRST: Final = re.compile(
     r"(?P<year>\d{4})(?P<mark>[-/.]) ?(?P<month>\d\d?)(?P=mark) ?(?P<day>\d\d?)\.?"
 )
-_DAY_FIRST: Final = re.compile(r"(?P<day>\d\d?)\. ?(?P<month>\d\d?)\. ?(?P<year>\d{4})\.?")
+_DAY_FIRST: Final = re.compile(r"(?P<day>\d\d?)\. ?(?P<month>\d\d?)\. ?(?P<year>\d{4}|\d\d)(?!\d)\.?")
 """Only with dots: `01/03/2026` is in January or in March, depending on the country."""
 _HOUR: Final = re.compile(r"\A,?[ T]+(\d\d?)[:.](\d\d)(?:[:.](\d\d))?")
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
@@ -132,7 +132,10 @@ def _match_date(text: str) -> re.Match[str] | None:
 def _in_iso_format(date: re.Match[str]) -> str:
     """Rewrite a field that begins with `date`: `1.3.2026 8:00` becomes `2026-03-01T08:00:00`."""
     time = _HOUR.sub(lambda at: f"T{at[1]:0>2}:{at[2]}:{at[3] or '00'}", date.string[date.end() :])
-    return f"{date['year']}-{date['month']:0>2}-{date['day']:0>2}{time.replace(' UTC', 'Z')}"
+    year = date["year"]
+    if len(year) == 2:
+        year = f"19{year}" if year >= "70" else f"20{year}"
+    return f"{year}-{date['month']:0>2}-{date['day']:0>2}{time.replace(' UTC', 'Z')}"
 
 
 def may_be_spreadsheet_date(number: Seconds) -> bool:

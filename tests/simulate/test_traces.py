@@ -306,6 +306,9 @@ def test_case_and_spaces_do_not_split_a_team_in_another_script(tmp_path: Path) -
     ("written", "meant"),
     [
         ("13.03.2026", "2026-03-13T00:00Z"),
+        ("13.03.26", "2026-03-13T00:00Z"),
+        ("01.03.26 08:05", "2026-03-01T08:05Z"),
+        ("1.3.99 8:05", "1999-03-01T08:05Z"),
         ("01.03.2026 08:00", "2026-03-01T08:00Z"),
         ("1.3.2026 8:05:09", "2026-03-01T08:05:09Z"),
         ("1. 3. 2026 8:05", "2026-03-01T08:05Z"),
@@ -323,7 +326,7 @@ def test_dates_are_read_as_spreadsheets_of_many_countries_write_them(tmp_path, w
     assert trace.start_s == datetime.fromisoformat(meant).timestamp()
 
 
-@pytest.mark.parametrize("written", ["01/03/2026", "03.13.2026", "13.03.26", "1.3.2026 8:00 PM", "1.3.20260"])
+@pytest.mark.parametrize("written", ["01/03/2026", "03.13.2026", "1.3.202", "1.3.2026 8:00 PM", "1.3.20260"])
 def test_ambiguous_or_impossible_date_is_refused(tmp_path: Path, written: str) -> None:
     with pytest.raises(BadTrace, match=r"line 2: submit_s: .*a date such as"):
         read_trace(write_trace(tmp_path, job=f"a,{written},1,1,1,,,,,"))
