@@ -31,8 +31,8 @@ WINDOW_VERSION: Final = 2
 """The format version of a log that begins at a state, or that is redacted."""
 PROGRESS_INTERVAL: Final = 2000
 """Events between two reports of progress."""
-MAX_DEPTH: Final = 500
-"""Levels of nesting in a line. How deep a parser gets depends on its caller, so all must have room left."""
+MAX_DEPTH: Final = 1000
+"""Levels of nesting in a line. It is Python's limit on recursion, so no release has stored a deeper one."""
 
 _GZIP: Final = b"\x1f\x8b"
 _FORMAT_MARKERS: Final = (FORMAT.encode(), b'{"chainHash"', b'"format":"ganger-')
@@ -387,7 +387,7 @@ def _parse_events(
 
 def _split_line_and_hash(raw: bytes, middle: bytes, number: int, position: int | None) -> tuple[bytes, bytes]:
     if is_nested_deeper(raw, MAX_DEPTH):
-        raise BadArchive(f"{TOO_DEEP}: the limit is {MAX_DEPTH} levels", line=number, position=position)
+        raise BadArchive(f"{TOO_DEEP}: the limit is {MAX_DEPTH:,} levels", line=number, position=position)
     digest = raw[len(_PREFIX) : _EVENT_OFFSET - len(middle)]
     if raw[:_EVENT_OFFSET] == _PREFIX + digest + middle and raw.endswith(b"}\n"):
         with contextlib.suppress(ValueError):

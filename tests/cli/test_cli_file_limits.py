@@ -43,13 +43,15 @@ def test_deeply_nested_log_is_a_bad_file(ganger, tmp_path: Path, words: str, whe
     assert "it is nested too deep" in said
 
 
-@pytest.mark.parametrize(("levels", "is_read"), [(500, True), (501, False)])
-def test_log_may_have_500_levels_and_any_brackets_in_strings(ganger, tmp_path: Path, levels, is_read) -> None:
+@pytest.mark.parametrize(("levels", "is_read"), [(800, True), (1001, False)])
+def test_log_may_have_many_levels_and_any_brackets_in_strings(
+    ganger, tmp_path: Path, levels, is_read
+) -> None:
     inner = levels - 2  # the line and its event
     nested = b'{"a":%b"\\"%b"%b,' % (b"[" * inner, b"[" * 999, b"]" * inner)
     (tmp_path / "log").write_bytes(log_of(EVENTS[0][83:-2].replace(b"{", nested, 1)))
     done = ganger("log", "import", str(tmp_path / "log"))
-    assert (done.code, "the limit is 500 levels" in done.err) == ((0, False) if is_read else (2, True))
+    assert (done.code, "the limit is 1,000 levels" in done.err) == ((0, False) if is_read else (2, True))
 
 
 @pytest.mark.parametrize(
