@@ -194,8 +194,7 @@ def build_lease_dry_run_probe(name: str, holder: str) -> Probe:
     def obstacle_from_answer(answer: ServerAnswer) -> Obstacle | None:
         return None if answer.ok or answer.code in _NO_LEASES_CODES else _lease_failure_obstacle(name, answer)
 
-    request = _build_lease_apply_request(name, holder, "&force=true&dryRun=All")
-    return Probe(request._replace(patience_s=RENEW_DEADLINE_S), obstacle_from_answer)
+    return Probe(_build_lease_apply_request(name, holder, "&force=true&dryRun=All"), obstacle_from_answer)
 
 
 def _build_lease_apply_request(name: str, holder: str, options: str = "") -> WriteRequest:

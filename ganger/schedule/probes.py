@@ -106,7 +106,7 @@ class Probe(NamedTuple):
 
 def _build_rbac_probe(reason: ObstacleReason, right: NeededRight) -> Probe:
     return Probe(
-        WriteRequest("POST", ACCESS_REVIEWS_PATH, build_access_review(right), patience_s=RENEW_DEADLINE_S),
+        WriteRequest("POST", ACCESS_REVIEWS_PATH, build_access_review(right)),
         partial(_access_review_obstacle, reason, right),
     )
 
@@ -140,6 +140,12 @@ def build_binding_dry_run_probe(figures: SchedulerMetrics) -> Probe:
     return Probe(WriteRequest("POST", path, binding), obstacle_from_answer, is_certain=False)
 
 
+def _silence_obstacle(answer: ServerAnswer) -> Obstacle | None:
+    return None if answer.code else Obstacle("cluster", f"the API server cannot be asked: {answer.message}")
+
+
+CONNECTION_PROBE: Final = Probe(WriteRequest("GET", "/livez", patience_s=RENEW_DEADLINE_S), _silence_obstacle)
+"""Tells a dead connection from a busy server, which may queue any other probe. Any status will do."""
 BIND_RIGHT_PROBE: Final = _build_rbac_probe("binding", NeededRight("create", "pods/binding"))
 READ_RIGHT_PROBES: Final = tuple(
     _build_rbac_probe("cluster", NeededRight(verb, resource, group))

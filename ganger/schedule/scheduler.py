@@ -45,6 +45,7 @@ from ganger.schedule.leading import LeaderCandidate, Leadership
 from ganger.schedule.name_lease import NameLease, build_lease_dry_run_probe
 from ganger.schedule.probes import (
     BIND_RIGHT_PROBE,
+    CONNECTION_PROBE,
     READ_RIGHT_PROBES,
     Probe,
     build_binding_dry_run_probe,
@@ -264,15 +265,13 @@ class Replica:
         found = self._watchdog.current_obstacle()
         if self._watchdog.lead is None or (found and found.reason == "name" and not found.is_usual):
             return [
+                CONNECTION_PROBE,
                 BIND_RIGHT_PROBE,
                 *READ_RIGHT_PROBES,
                 build_lease_dry_run_probe(self._role.name, self._name),
             ]
-        return (
-            [BIND_RIGHT_PROBE, build_binding_dry_run_probe(self.figures)]
-            if self.figures.doubts_bindings
-            else [BIND_RIGHT_PROBE]
-        )
+        trial = [build_binding_dry_run_probe(self.figures)] if self.figures.doubts_bindings else []
+        return [CONNECTION_PROBE, BIND_RIGHT_PROBE, *trial]
 
     def _wake_recorder(self) -> None:
         if (recorder := self._recorder) is not None:

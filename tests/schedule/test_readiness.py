@@ -9,6 +9,7 @@ from starlette.testclient import TestClient
 
 from ganger.api.monitoring.metrics_port import metrics_app
 from ganger.domain.kube.kinds import POD
+from ganger.schedule.leading import RENEW_DEADLINE_S
 from ganger.sources.api_server.errors import Unreachable
 from ganger.store.errors import StoreFull, StoreReadOnly
 from ganger.testing.manifests import node, pod
@@ -83,6 +84,25 @@ def test_leader_fault_fails_readyz_and_its_start_and_end_are_logged_once(
             wait_for_readiness(port, 200, True)
             wait_until(lambda: "can bind again" in caplog.text, "its end is told")
             assert caplog.text.count(f"cannot bind ({reason})") == caplog.text.count("can bind again") == 1
+
+
+@pytest.mark.slow
+def test_leader_stays_fit_if_only_access_reviews_are_slow(world, sqlite_path, monkeypatch, caplog):
+    answer, reviews = world.server.answer, []
+
+    def with_slow_reviews(method, path, body):
+        if path.endswith("/selfsubjectaccessreviews"):
+            reviews.append(body)
+            if len(reviews) == 1:
+                world.server.changed.wait_for(lambda: False, RENEW_DEADLINE_S + 1)  # other requests pass
+        return answer(method, path, body)
+
+    monkeypatch.setattr("ganger.schedule.watchdog.FAULT_TOLD_S", 0)
+    with world.running(sqlite_path) as leader:
+        wait_for_readiness(metrics_client(leader), 200, True)
+        monkeypatch.setattr(world.server, "answer", with_slow_reviews)
+        wait_until(lambda: len(reviews) > 2, "the slow review is answered")
+        assert caplog.messages == ["this replica leads"]
 
 
 @pytest.mark.slow
