@@ -1,7 +1,8 @@
 """Follows one kind: a list, then one watch after the other, each from the last version that was seen.
 
 A dead connection and a quiet kind look the same, and bookmarks are not promised. So each watch asks to be
-ended before `MAX_SILENCE_S`, which also limits the small requests between two watches.
+ended before `MAX_SILENCE_S`, which also limits the small requests between two watches. Some proxies drop that
+wish. Behind them, a watch waits for the client's whole read timeout, in which a bookmark usually comes.
 
 A server accepts a watch with the version of another or a restored cluster, and then sends nothing. So the
 cluster's uid is compared before each watch. The version is compared too, unless the last watch was healthy.
@@ -11,8 +12,10 @@ has caught up at the version that the cluster had before them, or when the serve
 A server sends what it has at once, and the end shows that nothing is still on the way.
 """
 
+import math
 import random
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from http import HTTPStatus
 from typing import Final
 
@@ -30,12 +33,17 @@ from ganger.record.arrivals import (
     WatchBegan,
     WatchBroke,
 )
-from ganger.sources.api_server.client import ApiClient
-from ganger.sources.api_server.errors import ClusterError, CredentialsFailed, RequestRefused, StreamStalled
+from ganger.sources.api_server.client import MAX_SILENCE_S, ApiClient
+from ganger.sources.api_server.errors import (
+    ClusterError,
+    CredentialsFailed,
+    RequestRefused,
+    StreamStalled,
+    Unreachable,
+)
 from ganger.sources.api_server.identity import fetch_cluster_uid
-from ganger.sources.api_server.lists import PAGE_SIZE, Collection, fetch_page
+from ganger.sources.api_server.lists import PAGE_SIZE, Collection, Page, fetch_page
 from ganger.sources.api_server.watches import (
-    MAX_SILENCE_S,
     WATCH_TIMEOUTS_S,
     WatchEvent,
     fetch_resource_version,
@@ -86,6 +94,8 @@ class Reflector:
         self._is_version_trusted = False
         self._is_behind = catches_up
         self._has_watch_list = True
+        self._do_watches_end = True
+        self._has_page_failed = False
         self._pause_s = 0.0
 
     def run_one_list_or_watch(self) -> float:
@@ -112,7 +122,7 @@ class Reflector:
     def _require_same_cluster(self) -> None:
         if not self._identity:
             return
-        uid = fetch_cluster_uid(self.client, MAX_SILENCE_S)
+        uid = fetch_cluster_uid(self.client)
         if not uid:
             raise ClusterError(
                 f"{self.client.who} does not show the namespace kube-system, which identifies the cluster: "
@@ -161,7 +171,11 @@ class Reflector:
                 self.client, self.collection, self.version, CATCH_UP_TIMEOUT_S, CATCH_UP_READ_TIMEOUT_S
             )
         else:
-            events = watch(self.client, self.collection, self.version, random.choice(WATCH_TIMEOUTS_S))
+            patience_s = MAX_SILENCE_S if self._do_watches_end else math.inf
+            timeout_s = random.choice(WATCH_TIMEOUTS_S)
+            events = self._end_if_only_quiet(
+                watch(self.client, self.collection, self.version, timeout_s, patience_s)
+            )
         self._heard_at, self._is_version_trusted = self._now(), False
         self._put(WatchBegan(self._scope, self._heard_at))
         idle_since = self._now()
@@ -178,6 +192,27 @@ class Reflector:
                 idle_since = self._now()
         self._report_if_caught_up(self._now() - idle_since >= SILENCE_US)
         self._put(WatchBroke(self._scope, self._now(), "unreachable"))
+
+    def _end_if_only_quiet(self, events: Iterator[WatchEvent]) -> Iterator[WatchEvent]:
+        """Yield `events`. Their silence is no error if nothing has changed, and no watch ends on time."""
+        try:
+            yield from events
+        except StreamStalled:
+            self._do_watches_end = not self._is_short_watch_silent()
+            if self._do_watches_end:
+                raise
+
+    def _is_short_watch_silent(self) -> bool:
+        """Whether a watch of one second, on a new connection, is accepted but has no change and no end."""
+        try:
+            with closing(self.client):
+                events = watch(
+                    self.client, self.collection, self.version, CATCH_UP_TIMEOUT_S, CATCH_UP_READ_TIMEOUT_S
+                )
+                next((event for event in events if event.seen is not None), None)
+        except ClusterError as error:  # the next watch meets any other error again, and reports it
+            return isinstance(error, StreamStalled)
+        return False
 
     def _report_if_caught_up(self, has_caught_up: bool) -> None:
         if self._is_behind and has_caught_up:
@@ -224,7 +259,7 @@ class Reflector:
         return ""
 
     def _list_by_pages(self) -> str:
-        kind, page = self.collection.kind, fetch_page(self.client, self.collection)
+        kind, page = self.collection.kind, self._fetch_page()
         if not page.version:
             raise ClusterError(f"{self.client.who} lists {kind.resource} without a resourceVersion")
         self._put(ListBegan(self._scope))
@@ -235,8 +270,18 @@ class Reflector:
             ]
             self._put(ListPart(self._scope, seen, sum(map(len, page.objects))))
             if not page.rest:
+                self._has_page_failed = False
                 return page.version
-            page = fetch_page(self.client, self.collection, page.rest)
+            page = self._fetch_page(page.rest)
+
+    def _fetch_page(self, rest: str = "") -> Page:
+        """A silent page may be lost or slow. So the first list gives up early, and the next ones wait."""
+        patience_s = math.inf if self._has_page_failed else MAX_SILENCE_S
+        try:
+            return fetch_page(self.client, self.collection, rest, patience_s)
+        except Unreachable:
+            self._has_page_failed = True
+            raise
 
 
 def describe_missing_rbac_rule(collection: Collection) -> str:

@@ -1,10 +1,12 @@
 """A reflector against what a real API server has answered."""
 
 import json
+import time
 from collections.abc import Iterator
 from contextlib import closing
 from itertools import count
 from pathlib import Path
+from threading import Timer
 
 import pytest
 
@@ -16,7 +18,9 @@ from ganger.sources.api_server.lists import PAGE_SIZE, Collection
 from ganger.sources.api_server.opening import resolve_cluster_access
 from support.api_servers.scripted_api_server import (
     Reply,
+    Request,
     ScriptedApiServer,
+    Silence,
     http_reply,
     recorded,
     recorded_body,
@@ -26,6 +30,7 @@ from support.api_servers.scripted_api_server import (
 PODS = "/api/v1/pods"
 PAGES = ("list/pages-1", "list/pages-2", "list/pages-3")
 AT_999 = http_reply({"metadata": {"resourceVersion": "999"}})
+ENDLESS_WATCH = Reply(recorded("watch/version-too-large").content.removesuffix(b"0\r\n\r\n"))
 
 
 def kube_system(uid: str) -> Reply:
@@ -220,15 +225,50 @@ def test_transient_403_or_429_is_retried_after_one_pause(following: ReflectorHar
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(
+    "on_a_new_connection",
+    ["watch/version-too-large", "watch/watch-list", Silence()],
+    ids=["a watch ends", "changes were missed", "no answer"],
+)
 def test_silent_watch_is_reported_as_broken_since_its_last_activity(
-    server: ScriptedApiServer, tmp_path: Path
+    server: ScriptedApiServer, tmp_path: Path, on_a_new_connection
 ) -> None:
-    only_head = Reply(recorded("watch/version-too-large").content.removesuffix(b"0\r\n\r\n"))
-    with closing(ReflectorHarness(server, tmp_path, patience_s=1)) as following:
-        following.step(AT_999, only_head, version="7")
+    with closing(ReflectorHarness(server, tmp_path, patience_s=0.3)) as following:
+        following.step(AT_999, ENDLESS_WATCH, on_a_new_connection, version="7")
 
     assert isinstance(began := following.arrivals[0], WatchBegan)
     assert (following.broke().cause, following.broke().since) == ("silent", began.at)
+
+
+@pytest.mark.slow
+def test_quiet_kind_behind_a_proxy_that_drops_the_timeout_has_no_gap(following, monkeypatch) -> None:
+    def bookmark_after_a_while() -> None:
+        """An API server sends one each minute, which is longer than MAX_SILENCE_S."""
+        line = b'{"type":"BOOKMARK","object":{"metadata":{"resourceVersion":"8"}}}\n'
+        following.server.send_to_newest_connection(b"%x\r\n%b\r\n0\r\n\r\n" % (len(line), line))
+
+    monkeypatch.setattr("ganger.record.reflector.MAX_SILENCE_S", 0.3)
+    monkeypatch.setattr("ganger.record.reflector.CATCH_UP_READ_TIMEOUT_S", 0.3)
+    following.step(AT_999, ENDLESS_WATCH, version="7")
+    Timer(1, bookmark_after_a_while).start()
+    following.step(AT_999, ENDLESS_WATCH)
+
+    assert following.versions() == ["8"]
+    breaks = [(each.cause, each.problem) for each in following.arrivals if isinstance(each, WatchBroke)]
+    assert breaks == [("unreachable", "")] * 2, "as between any two watches"
+
+
+@pytest.mark.slow
+def test_silent_list_is_given_up_early_but_a_slow_one_succeeds_next(following, monkeypatch) -> None:
+    def slowly(_: Request) -> Reply:
+        time.sleep(0.6)
+        return AT_999
+
+    monkeypatch.setattr("ganger.record.reflector.MAX_SILENCE_S", 0.3)
+    following.step(http_reply({}, "422 Unprocessable Entity"), slowly)
+    assert following.broke().problem
+    following.step(slowly)
+    assert isinstance(following.arrivals[-1], ListEnded)
 
 
 def test_server_version_below_the_known_one_is_detected_as_restore(following: ReflectorHarness) -> None:

@@ -37,6 +37,9 @@ from ganger.sources.http_client.transport import NoAnswer, NoRoute, read_body, s
 
 READ_TIMEOUT_S: Final = 75
 """Longer than the minute after which an API server gives up by itself."""
+MAX_SILENCE_S: Final = 45
+"""After so long without a byte, a connection counts as dead, as by the health check of client-go. That holds
+for watches, and for small requests."""
 MAX_TRIES: Final = 10
 MAX_INCOMPLETE_READS: Final = 3
 DEFAULT_RETRY_AFTER_S: Final = 1.0
@@ -73,7 +76,8 @@ class ApiClient:
     """A read-only client of one Kubernetes API server, over one connection.
 
     Clients that are given the same ServerLink share it. `pause` is the sleep function between retries.
-    `patience_s` is the read timeout in seconds; the `patience_s` of a request can only shorten it.
+    `patience_s` is the read timeout in seconds; the `patience_s` of a request can only shorten it. The user's
+    `--request-timeout` replaces both.
     """
 
     def __init__(
@@ -126,9 +130,16 @@ class ApiClient:
                 code=HTTPStatus.OK,
             ) from error
 
-    def get(self, path: str, query: Mapping[str, str | int] = _NO_QUERY, *, accept: str = _JSON) -> Reply:
+    def get(
+        self,
+        path: str,
+        query: Mapping[str, str | int] = _NO_QUERY,
+        *,
+        accept: str = _JSON,
+        patience_s: float = math.inf,
+    ) -> Reply:
         """Send a GET. Raises RequestRefused, CredentialsFailed or Unreachable."""
-        return _build_reply(*self._request_with_retries(path, query, accept))
+        return _build_reply(*self._request_with_retries(path, query, accept, patience_s=patience_s))
 
     def dry_run(
         self, method: str, path: str, body: object, query: Mapping[str, str], media_type: str = _JSON
@@ -247,13 +258,14 @@ class ApiClient:
         headers = [("Accept", accept), ("Accept-Encoding", "identity" if streams else "gzip")]
         headers += [] if sent is None else [("Content-Type", sent.media_type)]
         headers += self._connection.prepare_request()
-        # A watch is silent for as long as nothing changes.
-        limit_s = self._patience_s if streams else self.access.request_timeout_s or self._patience_s
+        patience_s = min(patience_s, self._patience_s)
+        if not streams:  # a watch is silent for as long as nothing changes
+            patience_s = self.access.request_timeout_s or patience_s
         response = None
         try:
             with self._connection.awaiting_answer():
                 response = self._connection.transport.request(
-                    method, target, headers, document, patience_s=min(patience_s, limit_s), repeatable=True
+                    method, target, headers, document, patience_s=patience_s, repeatable=True
                 )
                 self.link.report_warnings(response)
                 return response, b"" if streams and response.status == HTTPStatus.OK else read_body(response)

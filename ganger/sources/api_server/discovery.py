@@ -12,7 +12,7 @@ import msgspec
 from ganger.domain.kube.kinds import Kind
 from ganger.interpreting.workloads.jobs.job_kind import JobKind
 from ganger.interpreting.workloads.user_job_kinds import describe_kind_mismatch
-from ganger.sources.api_server.client import ApiClient
+from ganger.sources.api_server.client import MAX_SILENCE_S, ApiClient
 from ganger.sources.api_server.errors import RequestRefused
 
 _ACCEPT: Final = ",".join(
@@ -107,7 +107,7 @@ def served_kinds(client: ApiClient, groups: Collection[str] | None) -> list[Kind
 def _iter_group_version_resources(
     client: ApiClient, path: str, groups: Collection[str] | None
 ) -> Iterator[tuple[str, str, _Resource]]:
-    root = client.decode_body(client.get(path, accept=_ACCEPT).body, _Root, path)
+    root = client.decode_body(client.get(path, accept=_ACCEPT, patience_s=MAX_SILENCE_S).body, _Root, path)
     if root.items is not None:
         for group in root.items:
             if groups is None or group.metadata.name in groups:
@@ -128,7 +128,7 @@ def _iter_group_version_resources(
 def _discover_legacy_resources(client: ApiClient, path: str) -> Iterator[_Resource]:
     """Yield the resources of one API group version; nothing if it responds with 404 or 503."""
     try:
-        listed = client.get_and_decode(path, _LegacyResources).resources or []
+        listed = client.get_and_decode(path, _LegacyResources, patience_s=MAX_SILENCE_S).resources or []
     except RequestRefused as error:
         if error.code in (HTTPStatus.NOT_FOUND, HTTPStatus.SERVICE_UNAVAILABLE):
             return

@@ -1,12 +1,11 @@
 """Reads the uid that identifies a cluster, and its version of Kubernetes."""
 
-import math
 from http import HTTPStatus
 
 import msgspec
 
 from ganger.interpreting.observing.version_inference import parse_minor_version
-from ganger.sources.api_server.client import ApiClient
+from ganger.sources.api_server.client import MAX_SILENCE_S, ApiClient
 from ganger.sources.api_server.errors import RequestRefused
 
 
@@ -30,7 +29,7 @@ class _ServerVersion(msgspec.Struct, frozen=True, rename="camel"):
 def fetch_minor_version(client: ApiClient) -> int:
     """Return the server's (emulated) Kubernetes minor version; 0 if /version gives 403 or 404."""
     try:
-        version = client.get_and_decode("/version", _ServerVersion)
+        version = client.get_and_decode("/version", _ServerVersion, patience_s=MAX_SILENCE_S)
     except RequestRefused as error:
         if error.code not in (HTTPStatus.FORBIDDEN, HTTPStatus.NOT_FOUND):
             raise
@@ -38,14 +37,14 @@ def fetch_minor_version(client: ApiClient) -> int:
     return parse_minor_version(f"1.{version.emulation_minor}") or parse_minor_version(version.git_version)
 
 
-def fetch_cluster_uid(client: ApiClient, patience_s: float = math.inf) -> str:
+def fetch_cluster_uid(client: ApiClient) -> str:
     """Return the uid of the kube-system namespace, which identifies the cluster; "" if unreadable.
 
     Uses `list` with a field selector, since the user may lack the right to `get` namespaces.
     """
     query = {"fieldSelector": "metadata.name=kube-system"}
     try:
-        found = client.get_and_decode("/api/v1/namespaces", _Namespaces, query, patience_s=patience_s)
+        found = client.get_and_decode("/api/v1/namespaces", _Namespaces, query, patience_s=MAX_SILENCE_S)
     except RequestRefused as error:
         if error.code != HTTPStatus.FORBIDDEN:
             raise

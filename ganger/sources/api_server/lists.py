@@ -5,6 +5,7 @@ objects that have gone since are reported as deleted. An observer reports only d
 harm.
 """
 
+import math
 from collections.abc import Iterator
 from http import HTTPStatus
 from typing import Final, NamedTuple
@@ -98,11 +99,13 @@ class ListItem(NamedTuple):
     name: str
 
 
-def fetch_page(client: ApiClient, collection: Collection, rest: str = "") -> Page:
+def fetch_page(
+    client: ApiClient, collection: Collection, rest: str = "", patience_s: float = math.inf
+) -> Page:
     """Fetch the first page, or the one for the continue token `rest`. Raises as `ApiClient.get`."""
     path = collection.path
     query: dict[str, str | int] = {"limit": PAGE_SIZE, **collection.field_selector()}
-    answer = client.get(path, {**query, "continue": rest} if rest else query)
+    answer = client.get(path, {**query, "continue": rest} if rest else query, patience_s=patience_s)
     page = client.decode_body(answer.body, _List, path)
     return Page(page.items or [], answer.at, page.metadata.continue_, page.metadata.resource_version)
 

@@ -21,13 +21,11 @@ from ganger.interpreting.workloads.trimming.trimmed_objects import (
     TrimmedMetadata,
     TrimmedPodStatus,
 )
-from ganger.sources.api_server.client import ApiClient
+from ganger.sources.api_server.client import MAX_SILENCE_S, ApiClient
 from ganger.sources.api_server.errors import RequestRefused
 from ganger.sources.api_server.lists import Collection
 
 WATCH_LIST_TIMEOUT_S: Final = 600
-MAX_SILENCE_S: Final = 45
-"""After so long without a byte, a watch's connection counts as dead, as by the health check of client-go."""
 WATCH_TIMEOUTS_S: Final = range(30, 40)
 """Below `MAX_SILENCE_S`, and the minute after which load balancers close idle connections."""
 

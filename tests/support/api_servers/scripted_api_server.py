@@ -135,6 +135,10 @@ class ScriptedApiServer:
         """The requests for `path`."""
         return [request for request in self.requests if request.path == path]
 
+    def send_to_newest_connection(self, content: bytes) -> None:
+        """Continue a reply, without TLS."""
+        self._connections[-1].sendall(content)
+
     @contextmanager
     def running(self) -> Iterator["ScriptedApiServer"]:
         """The server while it listens."""
