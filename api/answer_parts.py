@@ -7,6 +7,10 @@ from typing import Final, TypeVar
 from weakref import WeakKeyDictionary
 
 from starlette.concurrency import run_in_threadpool
+from starlette.responses import StreamingResponse
+from starlette.types import Send
+
+from ganger.domain.errors import drop_tracebacks
 
 _SMALL_PART_BYTES: Final = 16 * 1024
 
@@ -33,6 +37,21 @@ class PartThreads:
 LIST_THREADS: Final = PartThreads(2)
 LOG_THREADS: Final = PartThreads(4)
 """They are separate, since the search for a rare event takes long."""
+
+
+class AnswerInParts(StreamingResponse):
+    """A streamed answer that frees its parts at once when its client leaves.
+
+    The answer is then cancelled, and the task that has run it stays in a reference cycle with that error.
+    """
+
+    async def stream_response(self, send: Send) -> None:
+        try:
+            await super().stream_response(send)
+        except asyncio.CancelledError as cancelled:
+            drop_tracebacks(cancelled)
+            del self.body_iterator
+            raise
 
 
 async def releasing_parts(parts: AsyncIterator[bytes]) -> AsyncIterator[bytes]:

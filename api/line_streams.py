@@ -7,9 +7,7 @@ connection is closed before the last chunk, which HTTP clients report as an erro
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from fastapi.responses import StreamingResponse
-
-from ganger.api.answer_parts import LOG_THREADS
+from ganger.api.answer_parts import LOG_THREADS, AnswerInParts
 
 NDJSON: Final = "application/x-ndjson"
 
@@ -17,7 +15,7 @@ CHUNK_BYTES: Final = 256 << 10
 """About so much is read and sent at a time."""
 
 
-class LineStream(StreamingResponse):
+class LineStream(AnswerInParts):
     def __init__(self, lines: Iterable[bytes]) -> None:
         chunks = LOG_THREADS.iterate(_join_into_chunks(lines))
         super().__init__(chunks, media_type=NDJSON, headers={"X-Accel-Buffering": "no"})

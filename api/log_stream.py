@@ -10,9 +10,7 @@ from functools import partial
 from itertools import chain, groupby, islice, takewhile
 from typing import Final, TypeAlias
 
-from starlette.responses import StreamingResponse
-
-from ganger.api.answer_parts import LOG_THREADS, releasing_parts
+from ganger.api.answer_parts import LOG_THREADS, AnswerInParts, releasing_parts
 from ganger.api.replies import encode_log_item, encode_log_lines
 from ganger.domain.errors import Expired
 from ganger.domain.events.envelope import decode_line
@@ -104,12 +102,10 @@ class LogGrowthWaiter:
         self._waiting.clear()
 
 
-def event_stream_reply(frames: AsyncIterator[bytes]) -> StreamingResponse:
+def event_stream_reply(frames: AsyncIterator[bytes]) -> AnswerInParts:
     """Return an answer of server-sent events, which no proxy should buffer."""
     headers = {"Cache-Control": "no-store", "X-Accel-Buffering": "no"}
-    return StreamingResponse(
-        releasing_parts(prepend_sse_comment(frames)), media_type=MEDIA_TYPE, headers=headers
-    )
+    return AnswerInParts(releasing_parts(prepend_sse_comment(frames)), media_type=MEDIA_TYPE, headers=headers)
 
 
 async def prepend_sse_comment(frames: AsyncIterator[bytes]) -> AsyncIterator[bytes]:

@@ -11,9 +11,9 @@ from typing import Any, Final
 
 import msgspec
 from fastapi import Request
-from fastapi.responses import Response, StreamingResponse
+from fastapi.responses import Response
 
-from ganger.api.answer_parts import LIST_THREADS
+from ganger.api.answer_parts import LIST_THREADS, AnswerInParts
 from ganger.api.compression import COMPRESSIBLE
 from ganger.api.kubernetes.listing import ListPage
 from ganger.api.kubernetes.reading import OpenList, page_to_list_body
@@ -56,7 +56,7 @@ def whole_list_reply(
             yield from lister.pages(candidates, encode_further_items, after)
         yield _END
 
-    return StreamingResponse(
+    return AnswerInParts(
         LIST_THREADS.iterate(parts(b"".join(encode(first)), first.resume.key)),
         headers=COMPRESSIBLE,
         media_type=JSON,
@@ -69,7 +69,7 @@ def json_reply_in_parts(parts: Iterator[bytes]) -> Response:
     first = b"".join(page)
     if (following := next(parts, None)) is None:
         return raw_json_reply(first)
-    return StreamingResponse(
+    return AnswerInParts(
         LIST_THREADS.iterate(chain(iter([first + following]), parts)), headers=COMPRESSIBLE, media_type=JSON
     )
 

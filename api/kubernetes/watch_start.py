@@ -3,10 +3,10 @@
 from collections.abc import AsyncIterator, Iterator
 from typing import Final
 
-from fastapi.responses import Response, StreamingResponse
+from fastapi.responses import Response
 from starlette.requests import Request
 
-from ganger.api.answer_parts import LIST_THREADS, releasing_parts
+from ganger.api.answer_parts import LIST_THREADS, AnswerInParts, releasing_parts
 from ganger.api.kubernetes.list_cache import Candidates
 from ganger.api.kubernetes.listing import Lister, ListPage
 from ganger.api.kubernetes.long_lists import count_as_held
@@ -70,7 +70,7 @@ def watch_reply(
             first, position = iter(()), _start_position(served.cluster, position)
     except Expired as error:
         return Response(encode_watch_error(error), media_type=JSON)
-    return StreamingResponse(
+    return AnswerInParts(
         _stream_watch_lines(served, wanted, first, position), media_type=JSON, headers=_HEADERS
     )
 

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Iterable, Mapping
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from functools import partial
 from typing import Any, Final, TypeVar
 
@@ -310,8 +310,12 @@ async def _submit_request(
     future = served.requests.submit(
         admit, about=about, dry_run=dry_run, user=served.user, arrival_s=arrival_s
     )
+    # An error must not pass through a Future of asyncio, which keeps its traceback in a reference cycle.
+    ended: Future[None] = Future()
+    future.add_done_callback(lambda _: ended.set_result(None))
     # Shielded: the request is completed even if the client does not wait for the answer.
-    return await asyncio.shield(asyncio.wrap_future(future))
+    await asyncio.shield(asyncio.wrap_future(ended))
+    return future.result()
 
 
 def _object_response(resource: Resource, answer: RequestReply, code: int = 200) -> Response:

@@ -1,13 +1,18 @@
 """Answers about large objects come in pages of bounded size. Together, the pages are the whole answer."""
 
+import asyncio
+import gc
 import json
+import weakref
 from itertools import chain
 
 import pytest
 
+from ganger.api.answer_parts import AnswerInParts
 from ganger.api.kubernetes import change_buffer
 from ganger.api.kubernetes.change_buffer import ChangeBuffer, weigh_changes
 from ganger.history.changes import ChangeReader, ObjectVersions
+from ganger.worker.batch import Batch
 from support.objects.build import group, node, pod
 from support.objects.two_tenants import THEIRS
 from support.running.api_world import CORE, GANGER_V1, GROUPS, NODES, PODS, Api
@@ -140,3 +145,51 @@ def test_buffer_of_watches_drops_the_oldest_beyond_its_bytes(monkeypatch, manife
     batch, ends = buffer.batch_after(0, 0)
     assert 16 <= buffer.begins < ends == 20
     assert [each.position for each in batch] == list(range(buffer.begins + 1, 21))
+
+
+def test_answer_whose_client_leaves_frees_its_parts_without_the_garbage_collector():
+    async def run():
+        has_left, references = asyncio.Event(), []
+
+        async def parts():
+            part = memoryview(b"part")
+            references.append(weakref.ref(part))
+            yield part
+
+        async def receive():
+            await has_left.wait()
+            return {"type": "http.disconnect"}
+
+        async def send(message):
+            if message.get("body"):
+                has_left.set()
+                await asyncio.Event().wait()
+
+        await AnswerInParts(parts())({"type": "http"}, receive, send)
+        for _ in range(5):  # the loop closes the generator
+            await asyncio.sleep(0)
+        return [each() for each in references]
+
+    gc.disable()
+    try:
+        assert asyncio.run(run()) == [None]
+    finally:
+        gc.enable()
+
+
+def test_patches_of_a_large_object_leave_no_batch_for_the_garbage_collector(api):
+    api.post(PODS, pod("p", annotations={"a": "x" * 100_000}))
+
+    def batches_after(patches):
+        for number in range(patches):
+            patch = {"metadata": {"labels": {"n": str(number)}}}
+            headers = {"Content-Type": "application/merge-patch+json"}
+            api.client.patch(f"{PODS}/p", json=patch, headers=headers).raise_for_status()
+        return sum(type(each) is Batch for each in gc.get_objects())
+
+    gc.disable()
+    try:
+        before = batches_after(1)
+        assert batches_after(10) - before < 3  # a thread may still have the last one
+    finally:
+        gc.enable()
