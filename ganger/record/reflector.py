@@ -2,7 +2,7 @@
 
 A dead connection and a quiet kind look the same, and bookmarks are not promised. So each watch asks to be
 ended before `MAX_SILENCE_S`, which also limits the small requests between two watches. Some proxies drop that
-wish. Behind them, a watch waits for the client's whole read timeout, in which a bookmark usually comes.
+wish. Behind them, a watch waits for the client's whole read timeout.
 
 A server accepts a watch with the version of another or a restored cluster, and then sends nothing. So the
 cluster's uid is compared before each watch. The version is compared too, unless the last watch was healthy.

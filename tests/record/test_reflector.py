@@ -243,7 +243,6 @@ def test_silent_watch_is_reported_as_broken_since_its_last_activity(
 @pytest.mark.slow
 def test_quiet_kind_behind_a_proxy_that_drops_the_timeout_has_no_gap(following, monkeypatch) -> None:
     def bookmark_after_a_while() -> None:
-        """An API server sends one each minute, which is longer than MAX_SILENCE_S."""
         line = b'{"type":"BOOKMARK","object":{"metadata":{"resourceVersion":"8"}}}\n'
         following.server.send_to_newest_connection(b"%x\r\n%b\r\n0\r\n\r\n" % (len(line), line))
 
