@@ -130,7 +130,8 @@ class WatchBroadcaster:
     async def _read_next_page(self, position: int) -> None:
         changes = self._changes
         if changes is None:
-            changes, self._head_at_opening = await run_in_threadpool(self._open_reader, position)
+            opened, self._head_at_opening = await run_in_threadpool(self._open_reader, position)
+            changes = opened
             self._changes, self._buffer = changes, ChangeBuffer(changes.position)
         buffer = self._buffer
         try:
