@@ -4,7 +4,7 @@ from typing import Any
 
 from fastapi import APIRouter, Request
 from fastapi.responses import Response
-from pydantic import Field, ValidationError
+from pydantic import Field, ValidationError, model_validator
 from starlette.concurrency import run_in_threadpool
 
 from ganger.api.access import PathRight, access_policy_of, user_access_of
@@ -33,7 +33,19 @@ MAX_PODS = 1_000_000
 """The most new Pods of the jobs of one request. About half as many can be checked before the deadline."""
 
 
-class ObjectToDelete(RequestBody, extra="forbid"):
+class _StrictBody(RequestBody, extra="forbid"):
+    @model_validator(mode="before")
+    @classmethod
+    def _keep_one_unknown_field(cls, given: Any) -> Any:
+        """Only the first error is reported, and pydantic needs a kilobyte for each."""
+        if not isinstance(given, dict):
+            return given
+        known = {*cls.model_fields, *(field.alias for field in cls.model_fields.values())}
+        first_unknown = next((name for name in given if name not in known), None)
+        return {name: value for name, value in given.items() if name in known or name == first_unknown}
+
+
+class ObjectToDelete(_StrictBody):
     """An object or a job to delete."""
 
     kind: str
@@ -41,14 +53,14 @@ class ObjectToDelete(RequestBody, extra="forbid"):
     name: str
 
 
-class NodesToAdd(RequestBody, extra="forbid"):
+class NodesToAdd(_StrictBody):
     """`count` new nodes, which are copies of the node with the name `like`."""
 
     count: int
     like: str
 
 
-class WhatIfRequest(RequestBody, extra="forbid"):
+class WhatIfRequest(_StrictBody):
     """The changes to try, in the order `configuration`, `delete`, `apply`, `addNodes`, `cordon`, `drain`."""
 
     at: str | None = Field(None, description=AT_HELP)

@@ -60,8 +60,7 @@ def status_body(error: GangerError) -> dict[str, Any]:
         return body
     body["message"] = shorten(body["message"])
     details = body.get("details", {})
-    if "name" in details:
-        details["name"] = shorten(details["name"])
+    details |= {field: shorten(value) for field, value in details.items() if isinstance(value, str)}
     if isinstance(error, Refused) and error.causes:
         details["causes"] = _causes_field(faults_to_report(error.causes))
     return body
