@@ -87,10 +87,17 @@ def duration_part_pattern(units: Mapping[str, int]) -> str:
 
 def parse_duration_nanos(text: str, units: Mapping[str, int] = _NANOS) -> int | None:
     """Parse a Go duration into nanoseconds; None if it is invalid, too long, or overflows 64 bits."""
-    part = duration_part_pattern(units)
-    if len(text) > MAX_TIME_CHARS or not re.fullmatch(f"[+-]?(?:0|(?:{part})+)", text):
+    return None if len(text) > MAX_TIME_CHARS else parse_duration_of_any_length(text, units)
+
+
+def parse_duration_of_any_length(text: str, units: Mapping[str, int] = _NANOS) -> int | None:
+    """Like `parse_duration_nanos`, for a text that another rule limits."""
+    part = re.compile(duration_part_pattern(units))
+    unsigned = text[1:] if text.startswith(("+", "-")) else text
+    # A pattern for the whole text would need memory for each of its parts.
+    if unsigned != "0" and (not unsigned or part.sub("", unsigned)):
         return None
-    length = sum(int(Fraction(number) * units[unit]) for number, unit in re.findall(part, text))
+    length = sum(int(Fraction(each[1]) * units[each[2]]) for each in part.finditer(text))
     nanos = -length if text[0] == "-" else length
     return nanos if -(2**63) <= nanos < 2**63 else None
 

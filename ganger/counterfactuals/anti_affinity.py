@@ -35,7 +35,7 @@ class AntiAffinityIndex:
         """Return the terms that select the Pods of a template. Other checks report a malformed template."""
         match template:
             case {"metadata": {"labels": Mapping() as labels}, "spec": Mapping() as spec}:
-                pairs = [(key, str(value)) for key, value in labels.items()]
+                pairs = sorted((key, str(value)) for key, value in labels.items())
             case {"spec": Mapping() as spec}:
                 pairs = []
             case _:

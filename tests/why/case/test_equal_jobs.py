@@ -8,7 +8,9 @@ from types import SimpleNamespace
 import pytest
 
 from benchmarks.kueue_sweep import write_sweep
+from ganger.counterfactuals.anti_affinity import AntiAffinityIndex
 from ganger.domain.kube.phrase import Ref
+from ganger.domain.kube.pod_affinity import REQUIRED
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
 from ganger.interpreting.quota.cycles import QuotaCycles
@@ -109,3 +111,14 @@ def counting(init, built):
         init(self, *args)
 
     return counted
+
+
+@pytest.mark.parametrize("keys", ["ab", "ba"])
+def test_anti_affinity_bars_a_template_whatever_the_order_of_its_labels(tmp_path, keys):
+    labels = dict.fromkeys(keys, "v")
+    term = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": labels}}
+    holder = pod("holder", node="n1", namespace="a")
+    holder["spec"]["affinity"] = {"podAntiAffinity": {REQUIRED: [term]}}
+    with observed(tmp_path, added(node("n1"), holder), listed=True) as cluster:
+        index = AntiAffinityIndex(cluster.state)
+        assert len(index.terms_barring_template("a", {"metadata": {"labels": labels}, "spec": {}})) == 1

@@ -306,6 +306,17 @@ def test_unhealthy_absent_or_misspelled_resource_gets_its_own_finding(
         assert code not in ask(objects, then=code)
 
 
+@pytest.mark.parametrize(("missing", "is_cut"), [(20, False), (21, True)])
+def test_the_last_finding_says_if_more_resources_are_missing_than_are_listed(tmp_path, missing, is_cut):
+    limits = {f"a.b/r{number:02}": "1" for number in range(missing)}
+    spec = {"containers": [{"name": "main", "image": "app:1", "resources": {"requests": limits}}]}
+    with observed(tmp_path, added(node(), *job(REFUSED, spec=spec)), listed=True) as cluster:
+        case = Case(cluster, cluster.state, parse_rfc3339(START) + SECOND, Ref("Job", "team", "train"))
+        found = [each for each in findings_of(case) if each.code == "scheduling.resourceAbsent"]
+    texts = [render_finding(each, Audience("team")).text for each in found]
+    assert ["further resources" in text for text in texts] == [False] * 19 + [is_cut]
+
+
 @pytest.mark.parametrize(
     "nodes", [[node(gpus=4)], [node(gpus=5, capacity=6)]], ids=["busy", "no repair helps"]
 )

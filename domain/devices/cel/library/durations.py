@@ -4,11 +4,11 @@ from ganger.domain.devices.cel.library.conversions import conversion_error
 from ganger.domain.devices.cel.library.operators import divide_towards_zero
 from ganger.domain.devices.cel.library.overloads import Signatures
 from ganger.domain.devices.cel.values import NANO, TYPE_NAMES, CelDuration, checked_int64
-from ganger.domain.kube.times import parse_duration_nanos
+from ganger.domain.kube.times import parse_duration_of_any_length
 
 
 def parse_duration(text: str) -> CelDuration:
-    if (nanos := parse_duration_nanos(text)) is None:
+    if (nanos := parse_duration_of_any_length(text)) is None:
         raise conversion_error(TYPE_NAMES[CelDuration])
     return CelDuration(nanos)
 

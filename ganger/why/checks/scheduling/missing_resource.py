@@ -6,6 +6,8 @@ from functools import cache
 from itertools import islice
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from ganger.domain.devices.device_objects import CLASS_RESOURCE_PREFIX
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.phrase import Phrase, Ref, phrase
@@ -78,7 +80,12 @@ class MissingResourceCheck(Check):
     )
 
     def run(self, case: Case) -> Iterator[Finding]:
-        return islice(self._findings(case), _MAX_RESOURCES)
+        found = self._findings(case)
+        listed = list(islice(found, _MAX_RESOURCES))
+        if next(found, None) is not None:
+            more = phrase("further resources are missing too, and are not listed")
+            listed[-1] = replace(listed[-1], clauses=(*listed[-1].clauses, more))
+        return iter(listed)
 
     def _findings(self, case: Case) -> Iterator[Finding]:
         if not case.state.node_records:

@@ -187,6 +187,10 @@ def test_any_expression_evaluates_or_raises_a_compile_error(words: list[str]) ->
         compile_selector(" ".join(words)).explain_mismatch(GPU)
 
 
+def test_a_duration_in_a_selector_may_be_as_long_as_the_api_server_allows() -> None:
+    assert compile_selector(f"duration('{'1s' * 600}') == duration('10m')").matches(GPU)
+
+
 PATTERNS = st.recursive(
     st.sampled_from(["a", "b", ".", "[^a]", r"\d", "^a", "b$", r"\ba", "(?i:A)"]),
     lambda inner: st.builds(
