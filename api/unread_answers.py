@@ -5,7 +5,10 @@ waits for that. So a body is handed over in pieces, and a client that does not r
 """
 
 import asyncio
+import fcntl
 import logging
+import sys
+import termios
 from functools import partial
 from typing import Any, Final
 
@@ -107,6 +110,8 @@ class SendLimitedConnection(HeaderLimitedConnection):
 
     def _check_reading(self, before: tuple[int, int], stalled_s: float) -> None:
         waiting = self.transport.get_write_buffer_size()
+        if waiting:
+            waiting += _bytes_in_kernel(self.transport)
         progress = self._sent_pieces, waiting
         stalled_s = stalled_s + _CHECK_S if waiting and progress == before else 0.0
         if stalled_s >= self._patience_s:
@@ -115,6 +120,14 @@ class SendLimitedConnection(HeaderLimitedConnection):
             self._next_reading_check = self.loop.call_later(
                 _CHECK_S, self._check_reading, progress, stalled_s
             )
+
+
+def _bytes_in_kernel(connection: asyncio.Transport) -> int:
+    """Return what Linux has yet to deliver. It holds megabytes, and takes no more until a third is gone."""
+    if sys.platform != "linux":
+        return 0
+    count = fcntl.ioctl(connection.get_extra_info("socket"), termios.TIOCOUTQ, bytes(4))
+    return int.from_bytes(count, sys.byteorder)
 
 
 def _drop(connection: asyncio.Transport, reason: str) -> None:

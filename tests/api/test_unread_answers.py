@@ -25,7 +25,7 @@ async def _app(scope, _receive, send):
 
 
 @asynccontextmanager
-async def _serving(most):
+async def _serving(most, send_buffer=4096):
     """Yield the server's open connections, and a function that sends a request and reads one byte."""
     loop, state = asyncio.get_running_loop(), ServerState()
     config = uvicorn.Config(_app, lifespan="off", log_config=None, ws="none")
@@ -33,7 +33,7 @@ async def _serving(most):
         SendLimitedConnection, unread=UnreadAnswers(most), config=config, server_state=state, app_state={}
     )
     listener = socket.create_server(("127.0.0.1", 0))
-    listener.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 4096)
+    listener.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, send_buffer)
     server = await loop.create_server(protocol, sock=listener)
 
     async def ask(path="/"):
@@ -75,6 +75,28 @@ def test_client_that_does_not_read_is_dropped_but_that_of_an_export_later(monkey
 
     uvloop.run(run())
     assert caplog.text.count("was dropped: it has read nothing") == 1
+
+
+def test_client_that_reads_is_kept_while_only_the_kernels_buffer_shrinks(monkeypatch):
+    """Linux takes no more from the server until a third of that buffer is free."""
+    monkeypatch.setattr(unread_answers, "_CHECK_S", 0.02)
+    monkeypatch.setattr(unread_answers, "STALLED_S", 0.1)
+    check = SendLimitedConnection._check_reading
+
+    async def run():
+        async with _serving(10**9, send_buffer=200_000) as (connections, ask):
+            checked = asyncio.Event()
+            monkeypatch.setattr(
+                SendLimitedConnection, "_check_reading", lambda *given: (check(*given), checked.set())
+            )
+            client = await ask()
+            for _ in range(15):
+                await asyncio.get_running_loop().sock_recv(client, 8192)
+                checked.clear()
+                await checked.wait()
+                assert [each.transport.is_closing() for each in connections] == [False]
+
+    uvloop.run(run())
 
 
 def test_clients_that_have_waited_longest_make_room_for_other_answers():
