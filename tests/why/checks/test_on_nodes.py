@@ -5,6 +5,7 @@ import re
 import pytest
 
 from ganger.domain.kube.phrase import Audience, Ref
+from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.interpreting.findings.shown import render_finding
 from ganger.why.case.case import Case
@@ -315,6 +316,16 @@ def test_the_last_finding_says_if_more_resources_are_missing_than_are_listed(tmp
         found = [each for each in findings_of(case) if each.code == "scheduling.resourceAbsent"]
     texts = [render_finding(each, Audience("team")).text for each in found]
     assert ["further resources" in text for text in texts] == [False] * 19 + [is_cut]
+
+
+def test_the_requests_of_a_pod_are_not_searched_for_each_resource_of_the_nodes(ask, monkeypatch):
+    """The search for a resource that the Pod lacks goes through all its requests."""
+    searched, requested = [], PodShape.requested
+    monkeypatch.setattr(PodShape, "requested", lambda *given: searched.append(given[1]) or requested(*given))
+    rich = node()
+    rich["status"]["allocatable"]["a.b/other"] = "1"
+    assert "scheduling.resourceAbsent" in ask([rich, *job(REFUSED, spec=spec_of("amd.com/gpu"))])
+    assert "a.b/other" not in searched
 
 
 @pytest.mark.parametrize(

@@ -152,8 +152,8 @@ class MissingResourceCheck(Check):
         elif not is_offered and (bare := _nodes_without_device_plugin(case, resource)):
             lack = self._device_plugin_fault(case, resource, bare, f"no node lists {resource}")
         elif not is_offered:
-            shape = pods[0].spec.shape
-            offered = [name for name, (has, _) in totals.items() if has and not shape.requested(name)]
+            requests = dict(pods[0].spec.shape.requests)
+            offered = [name for name, (has, _) in totals.items() if has and not requests.get(name)]
             lack = self._absent_resource_fault(case, resource, pods, offered)
         if lack is not None and lack.code == Code.SCHEDULING_RESOURCE_MISSPELT:
             return lack
