@@ -54,7 +54,7 @@ class FairLock:
         return False
 
     def _wait_for_turn(self, turn: "threading.Lock", most_s: float | None) -> bool:
-        return turn.acquire(timeout=most_s or -1)
+        return turn.acquire(timeout=min(most_s or -1, threading.TIMEOUT_MAX))
 
     def _leave_queue(self, me: int, turn: "threading.Lock") -> None:
         """Remove this thread from the wait queue; if it has just been granted the lock, release it."""

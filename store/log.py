@@ -218,14 +218,13 @@ class EventLog:
 
         Until then, the thread reads on the connection of the lock, and cannot write anything else.
         """
-        with self._appending, ExitStack() as transaction:
+        with ExitStack() as transaction:  # the append closes it
+            transaction.enter_context(self._appending)
             connection, head = transaction.enter_context(self._lock_stream())
             transaction.enter_context(self.store.reading_on(connection))
             self._held = _HeldLock(transaction, connection, head)
-            try:
-                yield
-            finally:
-                self._held = None
+            transaction.callback(setattr, self, "_held", None)
+            yield
 
     def read(self, after: int = 0, until: int | None = None) -> Iterator[StoredEvent]:
         """Yield the events in a range of positions, in order; by default from the first to the newest.

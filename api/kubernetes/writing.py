@@ -143,9 +143,11 @@ async def create(
 
     def prepare() -> Admission:
         unknown.reject_unknown_if_strict(manifest)
-        batch = _current_batch(served)
+        with served.cluster.lock:
+            served.cluster.refresh()
+            batch = served.cluster.new_batch()
         admission = _limit_size(batch.admission_of_new_object(manifest, namespace=namespace))
-        return PreparedAdmission(admission, batch, served.cluster.lock)
+        return PreparedAdmission(admission, served.cluster)
 
     size = json_size(manifest)
     if size < SMALL_BODY_BYTES:  # a change of thread would cost more than its admission
@@ -200,9 +202,7 @@ async def replace(
             drop_tracebacks(large)
     if answer is None:
         await turn.wait(MAX_BODY_BYTES)
-        prepared = await _prepare_in_thread(
-            lambda: PreparedAdmission(replacing, _current_batch(served), served.cluster.lock)
-        )
+        prepared = await _prepare_in_thread(lambda: PreparedAdmission(replacing, served.cluster))
         answer = await submit(prepared)
     if answer.shown is None:  # it was deleted with its last finalizer
         return json_reply(resource.with_type_meta(replacing.manifest), warnings=answer.outcome.warnings)
@@ -266,9 +266,7 @@ async def replace_configuration(
     """Replace the scheduler's configuration, and respond with the new one. Raises Invalid."""
 
     def prepare() -> PreparedAdmission[ParsedConfiguration]:
-        return PreparedAdmission(
-            lambda _: read_configuration(document), _current_batch(served), served.cluster.lock
-        )
+        return PreparedAdmission(lambda _: read_configuration(document), served.cluster)
 
     prepared = await _prepare_in_thread(prepare)
     answer = await _submit_request(
@@ -286,13 +284,6 @@ def is_dry_run(values: list[str] | None) -> bool:
         if value != "All":
             raise BadRequest(f'dryRun: Unsupported value: "{value}": supported values: "All"')
     return bool(values)
-
-
-def _current_batch(served: ServedCluster) -> Batch:
-    """Return an empty batch on the newest durable State. Its reads need the lock."""
-    with served.cluster.lock:
-        served.cluster.refresh()
-        return served.cluster.new_batch()
 
 
 async def _prepare_in_thread(prepare: Callable[[], Prepared]) -> Prepared:

@@ -141,8 +141,9 @@ class _Asker:
         query = self._query
         cluster = self._served.cluster
         until = parse_optional_moment(cluster, "until", query.until)
-        cluster.refresh()
-        position = cluster.position if until is None else until.position
+        with cluster.lock:
+            cluster.refresh()
+            position = cluster.position if until is None else until.position
         return Question(
             self._served.log,
             (query.since, query.until, query.position, query.all),

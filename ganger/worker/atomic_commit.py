@@ -102,8 +102,8 @@ class CommittingLog(FoldedLog):
                     self._locked_writes_left = LOCKED_WRITES
                     self.refresh()
             position = self.state.position  # before the lock, since loading a State can save a snapshot
-            log, jumps = self._log_after_clock_check(), self.jumps
-            with self._lending_lock(), log.locked_until_append():
+            jumps = self.jumps
+            with self._lending_lock() as log, log.locked_until_append():
                 if not self._take_lock_back() or self.jumps != jumps:
                     raise PositionConflict(log.stream, expected=position, head=self.position)
                 events = list(self.read_events(self.state.position))
@@ -131,11 +131,11 @@ class CommittingLog(FoldedLog):
                 self._offer_lock()
                 return is_valid
 
-            with self._lending_lock():
-                appended = self._log_after_clock_check().append(
+            with self._lending_lock() as log:
+                appended = log.append(
                     drafts, at=at, epoch=epoch, snapshot_position=decision.snapshot, guard=guard
                 )
-            return self._fold_appended(decision.payloads, appended.first, at)
+            return self._fold_appended(log, position, decision.payloads, appended.first, at)
 
     def commit_run(self, decisions: "Iterable[Decision]", *, epoch: int | None = None) -> list[Event]:
         """Append decisions in one transaction, each as a batch of its own.
@@ -148,8 +148,8 @@ class CommittingLog(FoldedLog):
             state, start_position = self.state, self.state.position
             try:
                 batches, events = self._fold_uncommitted(decisions, epoch)
-                with self._lending_lock(durable_position=start_position):
-                    outcomes = self._log_after_clock_check().append_all(batches, expected=start_position)
+                with self._lending_lock(durable_position=start_position) as log:
+                    outcomes = log.append_all(batches, expected=start_position)
                 for outcome in outcomes:
                     if isinstance(outcome, GangerError):
                         raise outcome
@@ -176,13 +176,13 @@ class CommittingLog(FoldedLog):
         with self.lock:
             at, position = self.clock.now(), self.state.position
             drafts = [encode_event_for_append(payload, actor=actor, cause=cause) for payload in payloads]
-            with self._lending_lock():
-                appended = self._log_after_clock_check().append(
+            with self._lending_lock() as log:
+                appended = log.append(
                     drafts, at=at, expected=position, epoch=epoch, idempotency_key=idempotency_key
                 )
             if appended.replayed:
                 return []
-            return self._fold_appended(payloads, appended.first, at)
+            return self._fold_appended(log, position, payloads, appended.first, at)
 
     def append_observed(
         self,
@@ -266,10 +266,8 @@ class CommittingLog(FoldedLog):
 
         try:
             batches = [each.batch for each in admitted]
-            with self._lending_lock():
-                self._log_after_clock_check().append_all(
-                    batches, expected=start_position, check=fold_all, alongside=alongside
-                )
+            with self._lending_lock() as log:
+                log.append_all(batches, expected=start_position, check=fold_all, alongside=alongside)
         except BaseException:
             if folding and self._state is state:  # the State may have been changed
                 self._drop_state(start_position)
@@ -281,11 +279,17 @@ class CommittingLog(FoldedLog):
             self._notify_and_snapshot(committed.events, listing=listing)
 
     @contextmanager
-    def _lending_lock(self, durable_position: int | None = None) -> Iterator[None]:
-        """Let readers pass while the block waits for the store. It may use the State only once it is back."""
+    def _lending_lock(self, durable_position: int | None = None) -> Iterator[EventLog]:
+        """Yield the log to append to, and let readers pass. Raises ClockWrong if the clock is skewed.
+
+        The block may use the State only once the lock is back.
+        """
+        log = self.log  # a reader replaces it if the store goes back
         self._offer_lock(durable_position)
         try:
-            yield
+            if isinstance(self.clock, SystemClock):
+                log.store.clock_skew.raise_if_skewed(self.clock.wall, self.clock.steady)
+            yield log
         finally:
             if self.write_turn.is_held_by_this_thread:
                 self.lock.take_back()
@@ -306,19 +310,17 @@ class CommittingLog(FoldedLog):
         self._lend_after_s = LEND_AFTER_S if is_back else LEND_LATE_S
         return is_back
 
-    def _fold_appended(self, payloads: Sequence[Payload], first: int, at: int) -> list[Event]:
-        """Fold events that this process has just appended, without reading them from the log."""
-        if first != self.state.position + 1:  # others came first, or a reader has folded these
+    def _fold_appended(
+        self, log: EventLog, position: int, payloads: Sequence[Payload], first: int, at: int
+    ) -> list[Event]:
+        """Fold the events that were made at `position` and just appended to `log`, without reading them."""
+        if first != position + 1:  # others came first, so the log may have given these a later time
+            return self.refresh()
+        if self.log is not log or self.position != position:  # a reader has found them lost, or folded them
             return self.refresh()
         events = _numbered_events(payloads, first, at)
         self._fold_and_publish(events)
         return events
-
-    def _log_after_clock_check(self) -> EventLog:
-        """Return the log to append to, or raise ClockWrong if this machine's clock is skewed."""
-        if isinstance(self.clock, SystemClock):
-            self.log.store.clock_skew.raise_if_skewed(self.clock.wall, self.clock.steady)
-        return self.log
 
 
 def _decision_drafts(decision: "Decision") -> list[Draft]:

@@ -200,9 +200,6 @@ class Worker(Decider):
         timed: Callable[[GroupAttempted, float], None] | None = None,
     ) -> None:
         super().__init__(cluster, epoch=epoch, limits=limits, timed=timed)
-        self._kubelet = kubelet.Kubelet(cluster.state)
-        self._controllers = manager.ControllerManager(cluster.state)
-        self._jumps = cluster.jumps
         self._pod_gc = _pod_gc_of(cluster) if pod_gc else None
         self._components = (
             _Component(kubelet.ACTOR, lambda: self._kubelet.next_due(cluster.state), self._run_kubelet),
@@ -213,7 +210,10 @@ class Worker(Decider):
         self._timeouts = _Component(SCHEDULER, self._next_timeout, self._log_timeouts)
         self._waiting_since: float | None = None
         """When the first step since the scheduler's last turn began."""
-        cluster.listen(self._on_events)
+        with cluster.lock:  # each event is either in the State or heard
+            self._rebuild_work_queues()
+            self._jumps = cluster.jumps
+            cluster.listen(self._on_events)
 
     def close(self) -> None:
         """Stop listening to the cluster."""

@@ -120,11 +120,12 @@ class FoldedLog:
     @property
     def state(self) -> State:
         """The current State. During `commit_run`, it includes decisions that are not durable yet."""
-        if self._state is None:
-            with self.lock:
-                if self._state is None:
-                    self._state = self._state_at_or_after(self._reload_position)
-        return self._state
+        if (state := self._state) is not None:  # read once, since another thread can drop it
+            return state
+        with self.lock:
+            if self._state is None:
+                self._state = self._state_at_or_after(self._reload_position)
+            return self._state
 
     @property
     def original(self) -> "FoldedLog":

@@ -12,19 +12,20 @@ from typing import Any, Generic, TypeVar
 from ganger.domain.errors import BadRequest, Invalid, Refused, drop_tracebacks
 from ganger.domain.kube.version_rules import ClusterVersion
 from ganger.domain.objects import PriorityClassFacts
-from ganger.store.fair_lock import FairLock
 from ganger.worker.batch import ObjectRead, RequestView
+from ganger.worker.cluster import Cluster
 
 Result = TypeVar("Result")
 Seen = TypeVar("Seen")
 
 
 class PreparedAdmission(Generic[Result]):
-    """Runs `admit` on `view` at once. A later call gives that result, or runs it again on a newer view."""
+    """Runs `admit` on `cluster` at once. A later call gives that result, or runs it again on a newer view."""
 
-    def __init__(self, admit: Callable[[RequestView], Result], view: RequestView, lock: FairLock) -> None:
+    def __init__(self, admit: Callable[[RequestView], Result], cluster: Cluster) -> None:
+        cluster.refresh()
         self._admit = admit
-        self._reads = _NotedReads(view, lock)
+        self._reads = _NotedReads(cluster)
         self._result: Result | Refused
         try:
             self._result = admit(self._reads)
@@ -44,9 +45,8 @@ class PreparedAdmission(Generic[Result]):
 class _NotedReads:
     """A RequestView that makes each read under the cluster's `lock`, and notes it with its answer."""
 
-    def __init__(self, view: RequestView, lock: FairLock) -> None:
-        self._lock = lock
-        self._view = view
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster = cluster
         self._noted: list[tuple[Callable[[RequestView], object], object]] = []
 
     def are_same_in(self, view: RequestView) -> bool:
@@ -77,7 +77,7 @@ class _NotedReads:
         return self._note(lambda view: view.has_child_groups(composite))
 
     def _note(self, read: Callable[[RequestView], Seen]) -> Seen:
-        with self._lock:
-            seen = read(self._view)
+        with self._cluster.lock:  # an earlier State may have been dropped, with uncommitted events in it
+            seen = read(self._cluster.new_batch())
         self._noted.append((read, seen))
         return seen

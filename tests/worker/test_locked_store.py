@@ -5,23 +5,23 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import ExitStack, closing, contextmanager
-from functools import partial
 
 import psycopg
 import pytest
 from sqlalchemy import event
 
+from ganger.domain.cycle import decide
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.store import clock_skew, patience
 from ganger.store.databases import postgres
 from ganger.store.engine import open_store
 from ganger.store.errors import StoreLocked
-from ganger.worker import atomic_commit, folded_log, lending_lock
-from ganger.worker.batch import Batch
+from ganger.worker import atomic_commit, folded_log
 from ganger.worker.clocks import SystemClock, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
+from ganger.worker.prepared_admission import PreparedAdmission
 from ganger.worker.requests import RequestBatcher
 from support.objects.build import VIRTUAL_START_US, node, pod
 from support.stores.postgres import pgbouncer
@@ -304,42 +304,82 @@ def test_a_writer_that_has_locked_the_log_needs_no_second_connection(postgres_ur
         assert not checkouts
 
 
-@pytest.mark.slow
-def test_two_busy_servers_that_always_lend_lose_and_overbook_nothing(store, threads, monkeypatch):
-    monkeypatch.setattr(atomic_commit, "LEND_AFTER_S", 0)
-    monkeypatch.setattr(atomic_commit, "LEND_LATE_S", 0)
-    monkeypatch.setattr(lending_lock, "_POLL_S", 0.001)
-    ended = threading.Event()
+def test_a_request_waits_for_the_worker_if_the_store_has_no_time_limit(postgres_url, threads):
+    with with_timeout(postgres_url, 0) as store:
+        cluster = open_cluster(store)
+        with cluster.write_turn:
+            write = create(RequestBatcher(cluster, threads), "a")
+            assert not wait([write], 0.1).done
+        assert write.result(TIMEOUT_S).outcome.change == "created"
 
-    def repeat(step):
-        while not ended.wait(0.001):
-            step()
 
-    def write(cluster, prefix):
-        requests = RequestBatcher(cluster, threads)
-        replies = [
-            requests.submit(
-                partial(Batch.create, manifest=pod(f"{prefix}{n}", cpu="1"), namespace=None)
-            ).result()
-            for n in range(30)
-        ]
-        return [int(each.shown["metadata"]["resourceVersion"]) for each in replies]
+def test_a_decision_has_the_time_of_the_log_if_a_read_has_folded_later_events(store, threads, monkeypatch):
+    cluster, other = open_cluster(store), open_cluster(store)
+    cluster.apply([node("a"), pod("p")])
+    decision = decide(cluster.state, cluster.clock.now())
+    other.clock.advance_to(VIRTUAL_START_US + 5_000_000)
+    other.apply([node("b")])
+    write_rows = store.backend.write_rows
+    store.backend.unlocked_limit = 0
+    monkeypatch.setattr(
+        store.backend, "write_rows", lambda *rows: (read(threads, cluster), write_rows(*rows))
+    )
+    with cluster.write_turn:
+        cluster.commit(decision)
+    assert encode_state(cluster.state) == encode_state(open_cluster(store).state)
 
-    with closing(store.open_writable_twin()) as twin:
-        one, other = open_cluster(store), open_cluster(twin)
-        heard = heard_positions(one), heard_positions(other)
-        one.apply([node("a", cpu="40")])
-        worker = Worker(one)
-        loops = [threads.submit(repeat, step) for step in (worker.step, one.refresh, other.refresh)]
-        try:
-            first, second = threads.map(write, (one, other), "pq", timeout=2 * TIMEOUT_S)
-        finally:
-            ended.set()
-        for loop in loops:
-            loop.result(TIMEOUT_S)
-        while worker.step():
-            pass
-        assert sorted(first + second) == [each.position for each in one.log.events_of_type("PodAdded")]
-        assert sum(each.phase == "Running" for each in one.state.pods.values()) == 40
-        assert_equals_its_log(one, heard[0])
-        assert_equals_its_log(other, heard[1])
+
+def test_a_writer_that_has_borrowed_the_lock_does_not_block_the_lender(store, threads, monkeypatch):
+    cluster = open_cluster(store)
+    cluster.apply([node("a")])
+    cluster._locked_writes_left = 2
+    write_rows, has_borrowed, borrowers = store.backend.write_rows, threading.Event(), []
+
+    def borrow():
+        with cluster.lock:
+            has_borrowed.set()
+            cluster.apply([node("c")])
+
+    def lend_and_write(*rows):
+        if not borrowers:
+            borrowers.append(threads.submit(borrow))
+            assert has_borrowed.wait(TIMEOUT_S)
+        write_rows(*rows)
+
+    monkeypatch.setattr(atomic_commit, "TAKE_BACK_S", 0.01)
+    monkeypatch.setattr(store.backend, "write_rows", lend_and_write)
+    create(RequestBatcher(cluster, threads), "b").result(TIMEOUT_S)
+    assert read(threads, cluster) == (["a", "b", "c"], 0)
+
+
+def test_a_new_worker_misses_no_request(store, threads, monkeypatch):
+    cluster = open_cluster(store)
+    cluster.apply([node("a")])
+    listen, writes = cluster.listen, []
+
+    def listen_late(listener):
+        writes.append(threads.submit(cluster.apply, [pod("p", node="a")]))
+        wait(writes, 0.2)
+        listen(listener)
+
+    monkeypatch.setattr(cluster, "listen", listen_late)
+    worker = Worker(cluster)
+    writes[0].result(TIMEOUT_S)
+    assert worker.step()
+    assert cluster.state.pods["default/p"].phase == "Running"
+
+
+def test_an_early_admission_does_not_see_decisions_that_wait_for_their_commit(store, threads):
+    cluster = open_cluster(store)
+    cluster.apply([node("a"), pod("p"), pod("q")])
+    steps, seen = [], []
+
+    def admit(view):
+        steps.append(threads.submit(Worker(cluster).step))
+        until_it_writes(cluster)
+        seen.append(view.get("Pod", "default/p")["spec"].get("nodeName"))
+
+    with paused_before_lock(store):
+        PreparedAdmission(admit, cluster)
+    assert steps[0].result(TIMEOUT_S)
+    assert seen == [None]

@@ -3,6 +3,7 @@
 import json
 import threading
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
@@ -117,7 +118,7 @@ def test_large_objects_and_patches_are_validated_before_the_lock(api: Api, error
 def test_a_prepared_admission_is_repeated_only_if_what_it_read_has_changed(api: Api) -> None:
     cluster = api.served.cluster
     batch = cluster.new_batch()
-    prepared = PreparedAdmission(batch.admission_of_new_object(pod("p"), namespace=None), batch, cluster.lock)
+    prepared = PreparedAdmission(batch.admission_of_new_object(pod("p"), namespace=None), cluster)
     admitted = prepared(batch)
     api.post(PODS, pod("other"))
     assert prepared(cluster.new_batch()) is admitted
@@ -130,7 +131,7 @@ def test_a_prepared_refusal_ends_with_its_reason(api: Api) -> None:
     cluster = api.served.cluster
     batch = cluster.new_batch()
     admission = batch.admission_of_new_object(pod_with(priorityClassName="high"), namespace=None)
-    prepared = PreparedAdmission(admission, batch, cluster.lock)
+    prepared = PreparedAdmission(admission, cluster)
     api.post("/apis/scheduling.k8s.io/v1/priorityclasses", {"metadata": {"name": "high"}, "value": 7})
     assert prepared(cluster.new_batch()).object["spec"]["priority"] == 7
 
@@ -144,7 +145,8 @@ def test_a_prepared_admission_locks_each_read_and_does_not_validate_an_invalid_o
 
     batch = cluster.new_batch()
     batch.read = lambda *_: was_locked.append(cluster.lock.is_locked)
-    prepared = PreparedAdmission(admission, batch, cluster.lock)
+    with patch.object(cluster, "new_batch", return_value=batch):
+        prepared = PreparedAdmission(admission, cluster)
     api.post(PODS, pod("p"))
     with pytest.raises(Invalid):
         prepared(batch)
