@@ -1,6 +1,8 @@
 """A lock that waiting threads get in the order in which they came."""
 
+import math
 import threading
+import time
 from collections import deque
 from collections.abc import Callable
 from types import TracebackType
@@ -18,6 +20,8 @@ class FairLock:
         self._owner: int | None = None
         self._depth = 0
         self._queue: deque[tuple[int, threading.Lock]] = deque()
+        self.owner_waited_since = math.inf
+        """When the owner joined the queue, by the monotonic clock; infinite if the lock was free."""
 
     @property
     def is_locked(self) -> bool:
@@ -38,14 +42,15 @@ class FairLock:
             return True
         with self._guard:
             if self._owner is None:
-                self._owner, self._depth = me, 1
+                self._owner, self._depth, self.owner_waited_since = me, 1, math.inf
                 return True
-            turn = threading.Lock()
+            turn, arrival = threading.Lock(), time.monotonic()
             turn.acquire()
             self._queue.insert(0 if first else len(self._queue), (me, turn))
         try:
             while (left := None if seconds_left is None else seconds_left()) is None or left > 0:
                 if self._wait_for_turn(turn, left):
+                    self.owner_waited_since = arrival
                     return True
         except BaseException:  # such as Ctrl-C
             self._leave_queue(me, turn)

@@ -4,6 +4,7 @@ The State is changed in place. If a fold or a commit fails, the State can be ahe
 dropped, and computed again from a snapshot and the log when it is next read. Snapshots are saved here, too.
 """
 
+import time
 from bisect import bisect_left
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import AbstractContextManager, nullcontext
@@ -17,10 +18,17 @@ from ganger.domain.reducer import fold
 from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.store.chain import LogHead, StoredEvent
-from ganger.store.errors import DamagedEvent, DamageFound, StoreError, StoreWentBack, UnreadableSpan
+from ganger.store.errors import (
+    DamagedEvent,
+    DamageFound,
+    StoreError,
+    StoreLocked,
+    StoreWentBack,
+    UnreadableSpan,
+)
 from ganger.store.fair_lock import FairLock
 from ganger.store.log import MAX_POSITION, EventLog, before_log_start_error
-from ganger.store.patience import limited_patience
+from ganger.store.patience import current_patience, limited_patience
 from ganger.store.read_memory import forget_reads
 from ganger.store.skipped_damage import skip_or_raise, skipped_events
 from ganger.worker.clocks import Clock
@@ -95,6 +103,8 @@ class FoldedLog:
         self.past_totals = PastTotals(samples)
         self._snapshots = snapshots
         self._damage_after_state: DamageFound | None = None
+        self._locked_out: tuple[float, str] | None = None
+        """When `refresh` last gave up on a locked store, by the monotonic clock, and the message."""
         self._is_snapshot_due = False
         self._listeners: list[Callable[[State, Sequence[Event]], None]] = []
         self._state: State | None = None
@@ -151,8 +161,12 @@ class FoldedLog:
     def refresh(self) -> list[Event]:
         """Apply the log's new events to the State, and return them. Reloads if the store was rolled back."""
         with self.lock:
+            self._raise_if_locked_out_meanwhile()
             try:
                 events = list(self.read_events(self.state.position))
+            except StoreLocked as error:
+                self._locked_out = time.monotonic(), str(error)
+                raise
             except Expired:  # the log was pruned, or a window was written into the empty stream
                 self._drop_state(self.position)
                 return self.refresh()
@@ -168,6 +182,13 @@ class FoldedLog:
                 raise
             self._fold_and_publish(events)
             return events
+
+    def _raise_if_locked_out_meanwhile(self) -> None:
+        """Let all who waited behind a failed `refresh` fail with it, or their waits would add up."""
+        if self._locked_out is not None:
+            at, message = self._locked_out
+            if min(self.lock.owner_waited_since, current_patience().since) < at:
+                raise StoreLocked(message)
 
     def end_state_before(self, damage: DamageFound) -> None:
         """Make the State that of the last intact position, so that questions about the past can be asked."""

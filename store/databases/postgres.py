@@ -314,8 +314,7 @@ class PostgreSQL:
         try:
             with self.writer.begin() as connection:
                 connection.info[_PATIENCE] = patience
-                if (left_s := self._seconds_left(patience)) < self.lock_timeout_s - SLACK_S:
-                    connection.exec_driver_sql(f"SET LOCAL lock_timeout = {_milliseconds(left_s)}")
+                self._limit_lock_waits(connection)
                 yield connection
         finally:
             self._writer_slots.release()
@@ -347,7 +346,13 @@ class PostgreSQL:
             row = _select_stream_for_update(connection, name)
             assert row is not None
         connection.exec_driver_sql(_LIMIT_STATEMENTS, (before,))
+        self._limit_lock_waits(connection)
         return row
+
+    def _limit_lock_waits(self, connection: Connection) -> None:
+        """Give each further lock of the transaction only the time that is left."""
+        if (left_s := self._seconds_left(connection.info[_PATIENCE])) < self.lock_timeout_s - SLACK_S:
+            connection.exec_driver_sql(f"SET LOCAL lock_timeout = {_milliseconds(left_s)}")
 
     def _seconds_left(self, patience: Patience) -> float:
         return max(patience.seconds_left(self.lock_timeout_s), MIN_WAIT_S)

@@ -96,6 +96,26 @@ def test_a_wait_for_the_log_leaves_the_statement_timeout_of_the_database(postgre
         assert connection.exec_driver_sql("SHOW statement_timeout").scalar() == "7min"
 
 
+def test_a_wait_for_the_log_shortens_the_wait_for_the_next_lock(postgres, postgres_url):
+    alter_database(postgres, postgres_url, lock_timeout="1min")
+
+    def milliseconds_left():
+        with store.write_transaction() as connection:
+            store.backend.lock_stream(connection, "default")
+            return connection.exec_driver_sql(
+                "SELECT setting::int FROM pg_settings WHERE name = 'lock_timeout'"
+            ).scalar()
+
+    with opened(postgres_url) as store, ThreadPoolExecutor(1) as thread:
+        EventLog(store, "default").append([draft()], at=1)
+        with connect(postgres_url) as holder:
+            holder.execute("SELECT FROM streams FOR UPDATE")
+            left = thread.submit(milliseconds_left)
+            until_sessions_wait(postgres)
+            time.sleep(0.2)
+        assert 0 < left.result() <= 59_800
+
+
 @pytest.mark.slow
 def test_the_wait_does_not_begin_again_when_a_writer_ahead_gives_up(postgres, postgres_url):
     """PostgreSQL counts `lock_timeout` for the row, and then anew for the transaction that has it."""

@@ -383,3 +383,21 @@ def test_an_early_admission_does_not_see_decisions_that_wait_for_their_commit(st
         PreparedAdmission(admit, cluster)
     assert steps[0].result(TIMEOUT_S)
     assert seen == [None]
+
+
+def test_requests_share_one_time_limit_if_the_store_cannot_even_be_read(postgres_url, threads):
+    """As during `VACUUM FULL`. One after the other, they would each wait for the time limit."""
+    with with_timeout(postgres_url, 0.2) as store:
+        cluster = open_cluster(store)
+        cluster.apply([node("a")])
+        tries = []
+        event.listen(store.engine, "checkout", lambda *_: tries.append(1))
+        with locked(postgres_url, "LOCK streams IN ACCESS EXCLUSIVE MODE"):
+            with cluster.lock:
+                waiting = [threads.submit(cluster.refresh) for _ in range(8)]
+                waiting.append(create(RequestBatcher(cluster, threads), "b"))
+                while len(cluster.lock._queue) < len(waiting):
+                    time.sleep(0.001)
+            assert [isinstance(each.exception(TIMEOUT_S), StoreLocked) for each in waiting] == [True] * 9
+        assert len(tries) == 1
+        assert read(threads, cluster) == (["a"], 0)
