@@ -13,7 +13,7 @@ from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
 from pydantic import Field
 
-from ganger.api.pages.frame import WHOLE_CLUSTER, At, PageFrame, QuestionPageRoute, resolve_time_field
+from ganger.api.pages.frame import At, PageFrame, QuestionPageRoute, resolve_time_field
 from ganger.api.pages.links import ROOT
 from ganger.api.pages.templating import LATER_MARKER, stream_page_parts
 from ganger.api.routers.rejections import FilterQuery, make_examiner
@@ -80,7 +80,7 @@ def decisions(request: Request, served: ExistingCluster, query: Annotated[_Query
     cluster = served.cluster
     with state_as_of(cluster, query.at) as (state, now):
         page = PageFrame(request, cluster, query.at, state, now)
-        page.enable_live_updates(WHOLE_CLUSTER)
+        page.enable_live_updates()
     page.carry_parameters_into_links("reason", "stage", "object", "only")
     wanted = replace(
         query.to_filter(request, cluster),

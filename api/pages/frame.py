@@ -1,4 +1,4 @@
-"""The parts that all pages share: cluster, moment, object names, followed events, and error pages."""
+"""The parts that all pages share: cluster, moment, object names, and error pages."""
 
 import re
 from collections.abc import Callable, Coroutine, Iterable, Iterator, Mapping, Sequence
@@ -29,10 +29,9 @@ from ganger.api.served_cluster import get_existing_cluster
 from ganger.api.suggestions import with_suggestion
 from ganger.api.tenants.answers import redact_page_values
 from ganger.domain.errors import GangerError
-from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP, WORKLOAD, Kind
+from ganger.domain.kube.kinds import NODE, POD_GROUP, WORKLOAD
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.state.group_forest import MAX_TREE_LEVELS
 from ganger.domain.state.state import State
 from ganger.history.gaps import damage_notes, describe_gaps_at
 from ganger.history.group_origins import GroupOrigins
@@ -60,8 +59,6 @@ _VIEW_PARAMETERS = ("since", "until", "from", "to", "resource", "namespace", "ca
 KINDS_WITH_PAGES: Final = {*SCHEDULED_KINDS, WORKLOAD.name, *(each.declared.kind.name for each in READERS)}
 
 _NAME: Final = re.compile(r"\w+(?:[.-]+\w+)*")
-
-WHOLE_CLUSTER: Final[tuple[str, ...]] = ()
 
 
 class PageRoute(PastStateRoute):
@@ -197,15 +194,10 @@ class PageFrame:
         """Return True if the user may follow a link to an event. It can block."""
         return user_access_of(self._request).has_right(PathRight("get", "/ganger/v1/log"))
 
-    def enable_live_updates(self, subjects: Sequence[str]) -> None:
-        """Make the browser refresh the page on events about `subjects`; not for the past or a saved file.
-
-        For a recorded cluster, any event refreshes it, since the event for a gap in the recording names no
-        object.
-        """
+    def enable_live_updates(self) -> None:
+        """Make the browser refresh the page after any event; not for the past or a saved file."""
         if self._values["at"] is None and not self._values["is_saved"]:
-            followed = subjects if self._state.observed is None else WHOLE_CLUSTER
-            self._values["stream"] = self.now.event_stream_url(followed, after=self.position)
+            self._values["stream"] = self.now.event_stream_url(after=self.position)
 
     def set_search_text(self, name: str) -> None:
         """Show `name` in the search field and in the page's own address."""
@@ -383,22 +375,3 @@ class ObjectLinker:
             yield from (f"{kind} {ref.key}", ref.key)
             if ref.namespace == namespace:
                 yield f"{kind} {ref.name}"
-
-
-def subjects_for_live_updates(state: State, kind: Kind, key: str) -> tuple[str, ...]:
-    """Return the objects whose events refresh an object's page: the object and its ancestor groups.
-
-    Ancestors are included, even a missing parent, since a scheduling attempt may name only the root group.
-    For a CompositePodGroup or a Workload, return WHOLE_CLUSTER, since the event for a new child group does
-    not name them.
-    """
-    if kind in (COMPOSITE_POD_GROUP, WORKLOAD):
-        return WHOLE_CLUSTER
-    own = f"{kind.name}/{key}"
-    if kind is POD and (pod := state.pods.get(key)) is not None and pod.group is not None:
-        return (own, *subjects_for_live_updates(state, POD_GROUP, pod.group))
-    if kind is not POD_GROUP:
-        return (own,)
-    chain = state.forest.ancestor_chain(kind.name, key)
-    above = [each.subject for each in chain.groups[:MAX_TREE_LEVELS]]
-    return tuple(above if chain.missing is None else [*above, chain.missing])

@@ -1,6 +1,6 @@
 """Links between the pages, for the same cluster and the same moment."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from urllib.parse import quote, urlencode
 
 from starlette.requests import Request
@@ -45,9 +45,9 @@ class Links:
         """Link to the page of the event at `position`."""
         return self.to(f"/log/{position}", at=None)
 
-    def event_stream_url(self, subjects: Sequence[str], *, after: int) -> str:
-        """Return the URL that streams events after a log position, about `subjects` if any."""
-        return f"{self._prefix}/ganger/v1/log?{urlencode({'after': after, 'subject': subjects}, doseq=True)}"
+    def event_stream_url(self, *, after: int) -> str:
+        """Return the URL that streams events after a log position."""
+        return f"{self._prefix}/ganger/v1/log?after={after}"
 
     def json(self, subject: str, what: str) -> str:
         """Link to the JSON route `what` (`why` or `history`) of an object."""

@@ -9,7 +9,7 @@ from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
 
 from ganger.api.errors import bad_value_error
-from ganger.api.pages.frame import WHOLE_CLUSTER, At, PageFrame, QuestionPageRoute
+from ganger.api.pages.frame import At, PageFrame, QuestionPageRoute
 from ganger.api.pages.links import ROOT
 from ganger.api.served_cluster import ExistingCluster
 from ganger.api.tenants.answers import make_visibility_predicate, visible_event
@@ -53,7 +53,7 @@ def log(
     with state_as_of(cluster, at) as (state, now):
         page = PageFrame(request, cluster, at, state, now)
         if after is None and before is None:
-            page.enable_live_updates(WHOLE_CLUSTER)
+            page.enable_live_updates()
     begin = cluster.log.position_before_start()
     end = page.position if before is None else min(before - 1, page.position)
     if after is None:

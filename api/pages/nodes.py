@@ -11,7 +11,7 @@ from fastapi.responses import Response
 from pydantic import BaseModel, Field, ValidationError
 
 from ganger.api.errors import bad_value_error
-from ganger.api.pages.frame import WHOLE_CLUSTER, At, PageFrame
+from ganger.api.pages.frame import At, PageFrame
 from ganger.api.pages.key_figures import KeyFigure
 from ganger.api.pages.paging import paginate, sort_rows
 from ganger.api.pages.quota_bars import BarPart
@@ -85,7 +85,7 @@ def nodes_page(request: Request, cluster: Cluster, query: NodesQuery) -> Respons
         raise bad_value_error("state", query.state, f"must be one of {', '.join(STATES)}")
     state, now = copy_of_state_as_of(cluster, query.at)
     page = PageFrame(request, cluster, query.at, state, now)
-    page.enable_live_updates(WHOLE_CLUSTER)
+    page.enable_live_updates()
     page.carry_parameters_into_links("search", "state", "model")
     is_found = _node_search_filter(state, query.search.strip())
     every = sorted(gpu_use_of_nodes(cluster, state, now), key=_ORDERS["name"])

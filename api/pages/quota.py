@@ -7,7 +7,7 @@ from fastapi.responses import Response
 from msgspec.structs import replace
 from pydantic import BaseModel, Field
 
-from ganger.api.pages.frame import WHOLE_CLUSTER, At, PageFrame, page_router
+from ganger.api.pages.frame import At, PageFrame, page_router
 from ganger.api.pages.paging import paginate
 from ganger.api.served_cluster import ExistingCluster
 from ganger.api.tenants.answers import make_visibility_predicate
@@ -38,7 +38,7 @@ def quota(request: Request, served: ExistingCluster, query: Annotated[_Query, Qu
     """The tree of queues, or the part around one `queue` with all its jobs."""
     state, now = copy_of_state_as_of(served.cluster, query.at)
     page = PageFrame(request, served.cluster, query.at, state, now)
-    page.enable_live_updates(WHOLE_CLUSTER)
+    page.enable_live_updates()
     page.carry_parameters_into_links("queue")
     every = build_quota_listing(served.cluster, state, now)
     found = filter_listing(

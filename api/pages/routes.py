@@ -15,7 +15,7 @@ from ganger.api.clusters import AllClusters
 from ganger.api.concurrency_limits import has_disconnected
 from ganger.api.errors import bad_value_error
 from ganger.api.pages import decisions, event, find, log, operations, quota, report, static_files, would_help
-from ganger.api.pages.frame import WHOLE_CLUSTER, At, PageFrame, page_router, subjects_for_live_updates
+from ganger.api.pages.frame import At, PageFrame, page_router
 from ganger.api.pages.gantt import render_gantt_part
 from ganger.api.pages.job_list import ORDERS, JobListPage, JobsQuery
 from ganger.api.pages.key_figures import (
@@ -140,7 +140,7 @@ def jobs(
     validate_sort(ORDERS, query.sort)
     state, now = copy_of_state_as_of(served.cluster, query.at)
     page = PageFrame(request, served.cluster, query.at, state, now)
-    page.enable_live_updates(WHOLE_CLUSTER)
+    page.enable_live_updates()
     first = JobListPage(request, served, clusters.results, page, query, state)
     return stream_page_parts(
         page.render("jobs.html", title="Jobs", later=LATER_MARKER),
@@ -179,7 +179,7 @@ def objects(
     with state_for_user(request, served.cluster, at) as (state, now):
         page = PageFrame(request, served.cluster, at, state, now)
         sees = make_visibility_predicate(request)
-        page.enable_live_updates(WHOLE_CLUSTER)
+        page.enable_live_updates()
         unlocked = state.fork(share_pods=False)  # the list of gangs may read the log
     if wanted is POD:
         listing = list_pods(unlocked, now, after=after, limit=ROWS_PER_PAGE, sees=sees)
@@ -234,7 +234,7 @@ def _render_job_page(
     cluster, sees = served.cluster, make_visibility_predicate(request)
     with state_as_of(cluster, query.at) as (state, now):
         page = PageFrame(request, cluster, query.at, state, now)
-        page.enable_live_updates(WHOLE_CLUSTER)
+        page.enable_live_updates()
         job = JobFinder(cluster, state, named.namespace, only=True).find_in_namespace(named.kind, named.name)
         manifest = find_manifest(cluster, state, now, job) if isinstance(job, Ref) else None
     if not isinstance(job, Ref):
@@ -295,7 +295,7 @@ def _render_object_page(
     cluster, subject = served.cluster, f"{kind.name}/{key}"
     with state_as_of(served.cluster, at) as (state, now):
         page = PageFrame(request, served.cluster, at, state, now)
-        page.enable_live_updates(subjects_for_live_updates(state, kind, key))
+        page.enable_live_updates()
         members = paginate_members(state, kind, key, after=query.members, limit=MEMBERS_PER_PAGE)
         progress = pod_set_progress_of(state, subject)
         is_node = kind is NODE and key in state.node_records
@@ -350,7 +350,7 @@ def _render_history_page(
     subject = f"{kind.name}/{key}"
     with state_as_of(served.cluster, query.at) as (state, now):
         page = PageFrame(request, served.cluster, query.at, state, now)
-        page.enable_live_updates(WHOLE_CLUSTER)
+        page.enable_live_updates()
         manifest = find_manifest(served.cluster, state, now, Ref.parse(subject))
     query.configure_page(page, subject)
     history = _history_values(request, served.cluster, kind, key, after=query.after, until=page.position)

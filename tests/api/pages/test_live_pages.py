@@ -11,17 +11,14 @@ from uuid import uuid4
 import pytest
 from playwright.sync_api import Browser, Page, Request, Route, expect
 
-from ganger.api.pages.frame import subjects_for_live_updates
 from ganger.domain.events import NotWatched
-from ganger.domain.kube.kinds import POD
 from ganger.interpreting.findings.cause_titles import cause_title
 from ganger.record.writer import RecordWriter
 from ganger.store.engine import open_store
-from ganger.testing.manifests import group_with_pods
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 from support.commands.serving import TIMEOUT_S, serving
-from support.objects.build import composite, group, node, pod
+from support.objects.build import group, node, pod
 from support.running.api_world import Api
 from support.running.record_writing import NODE, listed_pod, seen
 
@@ -230,17 +227,3 @@ def test_page_subscribes_to_log_stream_unless_it_shows_a_past_moment(api: Api, p
     api.served.cluster.apply([node("n"), group("g", min_count=1)])
     assert 'data-stream="/ganger/v1/log?after=2' in api.client.get(f"/ui{path}").text
     assert "data-stream" not in api.client.get(f"/ui{path}?at=2").text
-
-
-def test_pod_page_subscribes_to_its_ancestor_groups_even_if_missing(api: Api) -> None:
-    middle = composite("middle", parentCompositePodGroupName="root")
-    tree = [middle, *group_with_pods("g", cpus=[], min_count=1, parent="middle")]
-    api.served.cluster.apply([*tree, pod("a", group="g"), pod("b", group="none")])
-    state = api.served.cluster.state
-    assert subjects_for_live_updates(state, POD, "default/a") == (
-        "Pod/default/a",
-        "PodGroup/default/g",
-        "CompositePodGroup/default/middle",
-        "CompositePodGroup/default/root",
-    )
-    assert subjects_for_live_updates(state, POD, "default/b") == ("Pod/default/b", "PodGroup/default/none")
