@@ -104,6 +104,7 @@ def access_rules_by_route() -> Mapping[str, AccessRule]:
         "GET /ui/decisions": lambda request: [_UI_RIGHT, *_queried_namespace_rights(request)],
         "GET /ui/why": lambda request: [_UI_RIGHT, *_path_and_namespace_rights("why", request)],
         "GET /ui/report": lambda request: [_UI_RIGHT, *_path_and_namespace_rights("report", request)],
+        "GET /ui/report.csv": lambda request: [_UI_RIGHT, *_path_and_namespace_rights("report", request)],
         "GET /ui/quota": _rule_with_fixed_rights(_UI_RIGHT, PathRight("get", f"{_API_ROOT}/quota")),
         "GET /ui/changes": changes_page,
         "GET /ui/changes/{position}": changes_page,

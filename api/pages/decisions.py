@@ -21,7 +21,7 @@ from ganger.api.served_cluster import ExistingCluster
 from ganger.api.url_parameters import state_as_of
 from ganger.audit.refusals.standing import REFUSED
 from ganger.audit.rejection_causes.waits import LATE_NOTE, FoldedWait
-from ganger.audit.rejection_items import NOT_EXAMINED
+from ganger.audit.rejection_items import NOT_EXAMINED, Rejection
 from ganger.audit.rejections import (
     STAGES,
     Paging,
@@ -134,6 +134,10 @@ def _first_counted_event(cluster: Cluster, wanted: RejectionFilter, position: in
     return next(cluster.log.search_positions([after + 1, after + 2]), None)
 
 
+def outcome_label(rejection: Rejection) -> str:
+    return "Rejected" if rejection.outcome == REFUSED else OUTCOME_LABELS[rejection.outcome]
+
+
 def _wait_row(wait: FoldedWait) -> _Row:
     rejection = wait.last
     unexamined = f"{NOT_EXAMINED}: {', '.join(rejection.reasons)}"
@@ -141,7 +145,7 @@ def _wait_row(wait: FoldedWait) -> _Row:
         position=rejection.position,
         time=rejection.time,
         gang=rejection.gang,
-        outcome="Rejected" if rejection.outcome == REFUSED else OUTCOME_LABELS[rejection.outcome],
+        outcome=outcome_label(rejection),
         text=rejection.cause_text if rejection.cause else unexamined,
         scheduler=rejection.scheduler,
         message=rejection.message,

@@ -3,25 +3,34 @@
 from functools import partial
 from typing import Any, NamedTuple
 
-from fastapi import Request
+from fastapi import APIRouter, Request
 from fastapi.responses import Response
 
 from ganger.api.access import user_access_of
-from ganger.api.pages.frame import KINDS_WITH_PAGES, page_router, render_stateless_page
-from ganger.api.served_cluster import ExistingCluster
-from ganger.api.tenants.answers import visible_event
+from ganger.api.pages.decisions import outcome_label
+from ganger.api.pages.frame import KINDS_WITH_PAGES, QuestionPageRoute, render_stateless_page
+from ganger.api.pages.links import ROOT
+from ganger.api.routers.rejections import make_examiner
+from ganger.api.served_cluster import ExistingCluster, ServedCluster
+from ganger.api.tenants.answers import make_visibility_predicate, visible_event
 from ganger.api.url_parameters import Position
+from ganger.audit.rejections import rejection_of_event
 from ganger.domain.errors import Expired
 from ganger.domain.events.envelope import decode_line
 from ganger.domain.kube.kinds import NODE, find_kind
 from ganger.domain.kube.times import rfc3339_micro
+from ganger.history.group_origins import GroupOrigins
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.one_event import DescribedEvent, describe_event
 from ganger.history.recent_versions import is_dump
 from ganger.interpreting.describing.change_words import field_name, format_whole_value
+from ganger.interpreting.describing.figures import format_subject
+from ganger.interpreting.findings.finding import Outlook
 from ganger.quota.tree import has_queues
+from ganger.store.chain import StoredEvent
+from ganger.store.skipped_damage import left_out_if_unreadable
 
-router = page_router()
+router = APIRouter(prefix=ROOT, include_in_schema=False, route_class=QuestionPageRoute)
 
 
 class _FieldRow(NamedTuple):
@@ -30,6 +39,16 @@ class _FieldRow(NamedTuple):
     name: str
     values: tuple[str, str]
     by: str | None
+
+
+class _PlainCause(NamedTuple):
+    """A rejection in the words of the list of decisions."""
+
+    gang: str
+    outcome: str
+    is_stuck: bool
+    text: str
+    further_fact: str
 
 
 @router.get("/log/{position}")
@@ -57,16 +76,36 @@ def event(request: Request, served: ExistingCluster, position: Position) -> Resp
     )
     visible = visible_event(request, stored)
     if visible is None:
-        return render(summary=None)
+        return render(summary=None, rejection=None)
     described = describe_event(cluster, visible, partial(visible_event, request))
     envelope = decode_line(visible.line)
     return render(
         summary=described.summary,
+        rejection=_explain_rejection(request, served, stored),
         writer=described.writer,
         earlier=described.earlier,
         rows=_field_rows(described),
         cause=envelope.cause,
         objects=[(each, _has_page(request, each)) for each in envelope.subjects if "/" in each],
+    )
+
+
+def _explain_rejection(request: Request, served: ServedCluster, stored: StoredEvent) -> _PlainCause | None:
+    """Return None if the event is no rejection, or if ganger cannot tell this user its cause in time."""
+    examiner = make_examiner(request, served, served.pages.patience_s)
+    rejection = None
+    with left_out_if_unreadable():
+        rejection = rejection_of_event(served.cluster, stored, examiner)
+    if rejection is None or not (cause := rejection.cause):
+        return None
+    origins, sees = GroupOrigins(served.cluster), make_visibility_predicate(request)
+    renamed = partial(origins.replace_kinds_in, namespace=rejection.namespace, sees=sees)
+    return _PlainCause(
+        gang=renamed(format_subject(rejection.gang)),
+        outcome=outcome_label(rejection),
+        is_stuck=cause.outlook is Outlook.STUCK,
+        text=renamed(rejection.cause_text),
+        further_fact=renamed(cause.further_fact or ""),
     )
 
 

@@ -1,12 +1,13 @@
 """Formats times and resources for the pages. Times are in UTC."""
 
 import re
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from datetime import UTC, datetime
 from typing import Final
 
 from markupsafe import Markup, escape
 
+from ganger.api.pages.controls import with_controls_for_flags
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.times import rfc3339_micro, strip_zero_micros
 from ganger.history.timeline import GPU_CARDS
@@ -18,6 +19,7 @@ JOBS: Final = "jobs"
 """Stands for the number of jobs where a resource is chosen."""
 
 _TIME = re.compile(r'(?<![">])\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z')
+_CODE = re.compile(r"(?<!`)`([^`\n]+)`(?!`)")
 _GPU: Final = "nvidia.com/gpu"
 """Only this one is shortened, so that two resources of a cluster never look alike."""
 _GPUS = re.compile(rf"\b(\d+) {re.escape(_GPU)}(?![\w-]|\.\w)")
@@ -48,6 +50,17 @@ def html_time_element(moment: str, *, seconds: bool = False, year: bool = False)
 def wrap_times_in_html(text: str) -> Markup:
     """Escape `text` as HTML, and wrap each RFC 3339 time in a `<time>` element."""
     return Markup(_TIME.sub(lambda found: html_time_element(found[0], seconds=True), str(escape(text))))
+
+
+def sentence_html(text: str, words_html: Callable[[str], Markup] = wrap_times_in_html) -> Markup:
+    """Return a sentence that was worded for the terminal as HTML. What stands between backticks becomes code.
+
+    `words_html` formats the rest, so that a command is never changed.
+    """
+    return Markup().join(
+        Markup("<code>{}</code>").format(each) if index % 2 else words_html(each)
+        for index, each in enumerate(_CODE.split(with_controls_for_flags(text)))
+    )
 
 
 def split_at_mentions(text: str, mentions: Iterable[str]) -> list[str]:

@@ -20,7 +20,12 @@ from ganger.api.concurrency_limits import (
     run_in_question_slot,
 )
 from ganger.api.errors import WrongPath, bad_parameter_error, bad_value_error, handle_ganger_error
-from ganger.api.pages.formatting import shorten_gpu_amounts, split_at_mentions, wrap_times_in_html
+from ganger.api.pages.formatting import (
+    sentence_html,
+    shorten_gpu_amounts,
+    split_at_mentions,
+    wrap_times_in_html,
+)
 from ganger.api.pages.links import ROOT, Links
 from ganger.api.pages.lists import LISTED_KINDS
 from ganger.api.pages.page_cache import PageCache
@@ -362,10 +367,14 @@ class ObjectLinker:
         for queue in self.queues.intersection(_NAME.findall(text)):
             targets[f"{CLUSTER_QUEUE.kind.name} {queue}"] = self.links.to("/quota", queue=queue)
         link = Markup('<a class="named" href="{}">{}</a>')
-        return Markup().join(
-            link.format(targets[each], each) if index % 2 else wrap_times_in_html(each)
-            for index, each in enumerate(split_at_mentions(text, targets))
-        )
+
+        def with_links(words: str) -> Markup:
+            return Markup().join(
+                link.format(targets[each], each) if index % 2 else wrap_times_in_html(each)
+                for index, each in enumerate(split_at_mentions(words, targets))
+            )
+
+        return sentence_html(text, with_links)
 
     def _ways_to_mention(self, subject: str, namespace: str) -> Iterator[str]:
         ref, kind = Ref.parse(subject), self.titles.kind_of(subject)

@@ -146,6 +146,7 @@ def report(request: Request, served: ExistingCluster, query: Annotated[_Query, Q
         longest=longest_waits_chart(
             jobs, TimeWindow(window_from_log_start_to_now(cluster).begin, projection.end), page.now
         ),
+        csv_link=page.now.to("/report.csv", **json_parameters, by=by),
         as_json=[
             (f"by {each}", page.now.api("/report", **json_parameters, by=each))
             for each in dict.fromkeys((*GROUPINGS, by))

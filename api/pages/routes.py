@@ -14,7 +14,18 @@ from ganger.api.access import CLUSTER_KEY, user_access_of
 from ganger.api.clusters import AllClusters
 from ganger.api.concurrency_limits import has_disconnected
 from ganger.api.errors import bad_value_error
-from ganger.api.pages import decisions, event, find, log, operations, quota, report, static_files, would_help
+from ganger.api.pages import (
+    decisions,
+    event,
+    find,
+    log,
+    operations,
+    quota,
+    report,
+    report_csv,
+    static_files,
+    would_help,
+)
 from ganger.api.pages.frame import At, PageFrame, page_router
 from ganger.api.pages.gantt import render_gantt_part
 from ganger.api.pages.job_list import ORDERS, JobListPage, JobsQuery
@@ -68,6 +79,7 @@ from ganger.questions.named_objects import Purpose
 from ganger.store.catalog import stream_names
 from ganger.store.log import ATTEMPT
 from ganger.why.answer.explanation import LEVELS, Explanation
+from ganger.why.answer.headline import needs_remedies
 from ganger.why.case.case import SCHEDULED_KINDS
 from ganger.why.help_cache import HelpQuestion, server_search_budget
 from ganger.why.question import why, why_job
@@ -118,6 +130,7 @@ ROUTERS: Final = (
     operations.router,
     quota.router,
     report.router,
+    report_csv.router,
     would_help.router,
     router,  # last, since `/{kind}` matches every name
 )
@@ -243,7 +256,7 @@ def _render_job_page(
     position = None if query.at is None else page.position
     ask = partial(why_job, cluster, job, position=position, now=now, sees=sees)
     explanation = ask()
-    has_help = not explanation.started and explanation.verdict is not VerdictKind.DELETED
+    has_help = needs_remedies(explanation)
     answer = page.render(
         "job.html",
         title=format_subject(job.subject),
@@ -306,11 +319,11 @@ def _render_object_page(
     explanation = why(cluster, kind, key, position=position, now=now, level=level, sees=sees)
     history = _history_values(request, cluster, kind, key, after=after, until=page.position)
     waits, is_gang = explanation.entity is not None, kind in (POD_GROUP, COMPOSITE_POD_GROUP, WORKLOAD)
-    has_help = waits or explanation.is_failed_group
+    has_help = needs_remedies(explanation)
     answer = page.render(
         "object.html",
         title=page.names.title(explanation.object.subject),
-        later=LATER_MARKER if has_help or is_gang else "",
+        later=LATER_MARKER if has_help or is_gang or waits else "",
         has_help=has_help,
         is_gang=is_gang,
         subject=subject,

@@ -118,6 +118,7 @@ _environment.filters |= {
     "duration": format_duration,
     "name": formatting.display_name,
     "unit": formatting.resource_display_name,
+    "with_code": partial(formatting.sentence_html, words_html=escape),
     "with_event_links": _link_positions,
     "with_gpus": formatting.shorten_gpu_amounts,
     "with_unit": formatting.amount_with_unit,
@@ -127,7 +128,7 @@ _environment.filters |= {
     "tried_when": describe_retry_triggers,
     "waiting": describe_wait_time_and_attempts,
     "what_happened": _event_summary_text,
-    "whole_times": formatting.wrap_times_in_html,
+    "whole_times": formatting.sentence_html,
     "yaml": partial(format_json_or_yaml, output="yaml"),
 }
 

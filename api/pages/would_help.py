@@ -51,10 +51,11 @@ async def render_remedies_part(
         sees = make_visibility_predicate(request)
         help_cache = served.tool_cache(HelpCache)
         found = help_cache.explain_with_remedies(question, partial(has_disconnected, request), sees=sees)
+        can_simulate = found.explanation.entity is not None  # a simulation follows what the scheduler queues
         linked = [
             name
             for name, each in proved_remedies_by_name(found, sees).items()
-            if each.kind != Fix.WAIT_FOR_JOBS
+            if can_simulate and each.kind != Fix.WAIT_FOR_JOBS
         ]
         path = f"{object_path(question.kind, question.key)}/whatif"
         return {**remedies_template_values(page, found.explanation, shown, linked), "path": path}

@@ -19,6 +19,7 @@ from ganger.report.projection import build_projection
 from ganger.report.report import build_report
 from ganger.report.totals import ALL_GROUPINGS, GroupBy, Report, check_grouping
 from ganger.store.skipped_damage import skipping_damage
+from ganger.worker.cluster import Cluster
 
 PARTIAL_REPORT_NOTE: Final = "The report has only the namespaces in which you may list Pods."
 
@@ -40,8 +41,20 @@ def report(
     namespace: NamespaceFilter = None,
 ) -> Response:
     """Which jobs used the GPUs in a period, how long jobs waited, and how many GPUs were idle."""
+    return json_reply(visible_report(request, served.cluster, since, until, by, namespace))
+
+
+def visible_report(
+    request: Request,
+    cluster: Cluster,
+    since: str | None,
+    until: str | None,
+    by: GroupBy,
+    namespace: str | None,
+) -> Report:
+    """Return the report on the namespaces that the user may see. Raises BadRequest or Expired."""
     check_grouping(by)
-    access, cluster = user_access_of(request), served.cluster
+    access = user_access_of(request)
     first, last = parse_time(cluster, "since", since), parse_time(cluster, "until", until)
     # The route's rule has checked that one.
     is_shown = access.can_see_namespace if namespace is None else namespace.__eq__
@@ -50,4 +63,4 @@ def report(
     show_own_names(request, (job for job in projection.jobs if is_shown(job.namespace)))
     if namespace is None and not access.sees_all:
         found = replace(found, notes=(*found.notes, PARTIAL_REPORT_NOTE))
-    return json_reply(found)
+    return found

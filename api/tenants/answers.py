@@ -267,6 +267,8 @@ class _RedactingResponse:
         media_type = self._headers.get("content-type", "").partition(";")[0]
         if media_type == "text/html" and self.is_filtered_page:
             return humanize_hidden_names(_HIDDEN_LINK.sub(r"<span>\1</span>", body.decode())).encode()
+        if media_type == "text/csv" and self.is_filtered_page:
+            return body
         if media_type == "application/json" and self.is_filtered_page and self._is_stream:
             return body
         texts = self.make_text_redactor(is_refusal=self._start["status"] in _REFUSALS)

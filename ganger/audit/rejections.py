@@ -37,6 +37,7 @@ from ganger.history.times.moments import log_start_time
 from ganger.history.times.present import stopped_recorder_notes
 from ganger.interpreting.findings.finding import Outlook, Stage
 from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
+from ganger.store.chain import StoredEvent
 from ganger.store.skipped_damage import skipping_damage
 from ganger.worker.cluster import Cluster
 
@@ -50,9 +51,10 @@ LONGEST_SERVER_DEADLINE_S: Final = 50
 
 _MOST_EXAMINED: Final = 16_000
 
+LIST_WAITING_JOBS: Final = "run `ganger why -A --at TIME`"
 WAITING_NOTE: Final = (
     "A job can wait without a new rejection, for example behind a scheduling gate or another job. "
-    "To list all jobs that were waiting at a time, run `ganger why -A --at TIME`."
+    f"To list all jobs that were waiting at a time, {LIST_WAITING_JOBS}."
 )
 SNAPSHOT_NOTE: Final = (
     "This source has only the last rejection of each gang, with the time at which the cluster was read. "
@@ -271,6 +273,13 @@ def select_rejections(cluster: Cluster, wanted: RejectionFilter, paging: Paging)
         return filter_rejections(reader.read_all(newest_first=paging.newest_first), wanted)
     rejections = reader.read_of_object(wanted.object, newest_first=paging.newest_first)
     return filter_rejections(rejections, wanted)
+
+
+def rejection_of_event(cluster: Cluster, event: StoredEvent, examiner: Examiner) -> Rejection | None:
+    """Return the rejection to which an event belongs, with its cause if it could be examined."""
+    period = parse_period(cluster, RejectionFilter())
+    found = RejectionsOfPeriod(cluster, STAGES, period, range(1, period.last + 1)).read_of_event(event)
+    return None if found is None else to_item(found, examiner.causes_of([found]).get(found.position))
 
 
 def filter_rejections(

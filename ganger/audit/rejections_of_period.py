@@ -9,6 +9,7 @@ from ganger.domain.kube.phrase import Ref
 from ganger.history.logged_rejections import LoggedRejection, RejectionReader
 from ganger.history.selection import SelectedPeriod, object_events, require_schedulable
 from ganger.interpreting.findings.finding import Stage
+from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 
 _FIRST_STEP: Final = 2_000
@@ -54,6 +55,15 @@ class RejectionsOfPeriod:
             )
         distinct = {each.position: each for each in rejections if each.stood_in(self._start, self._end)}
         return self._in_order(distinct.values(), newest_first=newest_first)
+
+    def read_of_event(self, event: StoredEvent) -> LoggedRejection | None:
+        """Return the rejection to which an event belongs, if any."""
+        rejections = list(self._by_others.read_containing([event]))
+        if self._by_schedulers:
+            rejections += self._by_schedulers.read_containing(
+                [event], self._after, self._last, newest_first=False
+            )
+        return min(rejections, key=attrgetter("position"), default=None)
 
     def _beginning_in(self, after: int, last: int) -> Iterator[LoggedRejection]:
         if self._by_schedulers:

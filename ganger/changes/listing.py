@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from ganger.changes.deleted_jobs import deleted_jobs
+from ganger.changes.hints import LIST_CHANGES
 from ganger.changes.items import MINOR_HARMS, Changes, HurtJob, JobHarm, ListedOperation
 from ganger.changes.past_harm import PastHarm
 from ganger.changes.period import (
@@ -267,7 +268,7 @@ def _one_operation(found: _Found, position: int, search: HarmSearch) -> Changes:
         if _has_change_at(each.operation, position) and _is_visible(each.operation, search)
     ]
     if not accounts and not search.is_late():
-        raise NotFound(f"there is no change at position {position}; `ganger changes --all` lists the changes")
+        raise NotFound(f"there is no change at position {position}; {LIST_CHANGES}")
     suspecting = (each for each in victims if position in {one.position for one in each.suspects.changes})
     return replace(
         _build_answer(period, [_render_account(each, search, in_full=True) for each in accounts], search),

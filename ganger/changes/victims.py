@@ -6,6 +6,7 @@ from contextlib import contextmanager
 from typing import Final, NamedTuple, TypeAlias, TypeVar
 
 from ganger.audit.periods.turns import JobNeeds
+from ganger.changes.hints import LIST_NOTES, SET_END
 from ganger.changes.items import JobHarm
 from ganger.changes.past_harm import PastHarm
 from ganger.counterfactuals.search_budget import BudgetExhausted, SearchBudget
@@ -129,9 +130,7 @@ class HarmSearch:
         notes = list(self._notes_on_jobs())
         if lists_all or len(notes) <= _MOST_NOTES:
             return notes
-        return [
-            f"Some jobs were not fully tested. `ganger changes --all` lists the {len(notes)} notes on them."
-        ]
+        return [f"Some jobs were not fully tested. {LIST_NOTES} the {len(notes)} notes on them."]
 
     def _notes_on_jobs(self) -> Iterator[str]:
         yield from dict.fromkeys(self.admission_doubts.values())
@@ -142,7 +141,7 @@ class HarmSearch:
             jobs = first_few(list(self.ended_waits))
             yield (
                 f"ganger did not test whether a change caused the earlier waits of {jobs}. "
-                "To test that, set --until to a time at which the job was waiting."
+                f"To test that, {SET_END} to a time at which the job was waiting."
             )
         undecided = [each.job.key for each in self.undecided]
         if undecided:

@@ -8,7 +8,11 @@ from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple, TextIO
 
 from ganger.cli.source.flags import add_source_to_hints
 from ganger.questions.notes import Display, ProgressBar
-from ganger.tables.unsafe_characters import escape_unsafe_characters, replace_unsafe_characters
+from ganger.tables.unsafe_characters import (
+    escape_to_one_line,
+    escape_unsafe_characters,
+    replace_unsafe_characters,
+)
 
 if TYPE_CHECKING:
     from msgspec import UnsetType
@@ -69,10 +73,6 @@ def current_screen(stream: TextIO | None = None) -> Screen:
     if width <= 0 and stream.isatty():
         width = os.get_terminal_size(stream.fileno()).columns
     return Screen(max(width, _MIN_WIDTH)) if width > 0 else PIPE
-
-
-def escape_to_one_line(text: str) -> str:
-    return replace_unsafe_characters(text).replace("\n", "\u240a")
 
 
 def wrap_for_stream(line: str, stream: TextIO, *, lead: str = "", hang: int = 0) -> str:

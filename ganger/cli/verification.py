@@ -6,7 +6,6 @@ from pathlib import Path
 
 import msgspec
 
-from ganger.cli.console import escape_to_one_line
 from ganger.cli.source.flags import add_source_to_hints
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.times import rfc3339
@@ -21,6 +20,7 @@ from ganger.store.errors import BadArchive
 from ganger.store.files.archive import parse_header
 from ganger.store.files.compression import first_line_of
 from ganger.store.repair import verify_and_update_mark
+from ganger.tables.unsafe_characters import escape_to_one_line
 
 
 class DamagedRange(msgspec.Struct, frozen=True, rename="camel"):

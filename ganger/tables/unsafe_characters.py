@@ -15,6 +15,10 @@ def replace_unsafe_characters(text: str) -> str:
     return UNSAFE.sub(lambda found: _visible_symbol_for_control_char(ord(found[0])), text)
 
 
+def escape_to_one_line(text: str) -> str:
+    return replace_unsafe_characters(text).replace("\n", "\u240a")
+
+
 def _visible_symbol_for_control_char(code: int) -> str:
     return chr(0x2400 + code) if code < 0x20 else "\u2421" if code == 0x7F else "\ufffd"
 

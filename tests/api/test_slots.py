@@ -41,6 +41,8 @@ LONG = [
     ("GET", "/ui/decisions"),
     ("GET", f"{GANGER_V1}/rejections?explain=true"),
     ("GET", "/ui/report"),
+    ("GET", "/ui/report.csv"),
+    ("GET", "/ui/log/1"),
     ("GET", "/ui/changes"),
     ("GET", f"{GANGER_V1}/changes"),
     ("GET", "/ui/nodes/n"),

@@ -5,7 +5,7 @@ import csv
 import pytest
 
 from ganger.audit.story.story import build_story_page
-from ganger.cli.text.report import render_report, report_csv
+from ganger.cli.text.report import render_report
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.state import State
@@ -13,6 +13,7 @@ from ganger.history.excerpt import Excerpt
 from ganger.report.projection import build_projection
 from ganger.report.report import build_report
 from ganger.report.tracker import JobTracker
+from ganger.tables.csv_table import report_csv
 from support.objects.build import group, node, pod
 from support.pages.html_pages import Page
 from support.running.api_world import GROUPS, NODES, PODS

@@ -7,10 +7,11 @@ import json
 import pytest
 import yaml
 
-from ganger.cli.text.report import render_report, report_csv
+from ganger.cli.text.report import render_report
 from ganger.report.report import build_report
 from ganger.report.rows import JobRow, Projection
 from ganger.store.engine import schema_versions
+from ganger.tables.csv_table import report_csv
 from support.api_servers.scripted_api_server import ScriptedApiServer, small_cluster, write_kubeconfig
 from support.commands.serving import serving
 from support.paths import DATA, REPO

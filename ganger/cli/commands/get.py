@@ -6,7 +6,7 @@ from collections.abc import Sequence
 import click
 
 from ganger.cli import options
-from ganger.cli.console import align_columns, current_screen, escape_to_one_line, wants_colour
+from ganger.cli.console import align_columns, current_screen, wants_colour
 from ganger.cli.errors import FromServer
 from ganger.cli.options import pass_settings
 from ganger.cli.source.backends import Objects, open_object_backend
@@ -19,6 +19,7 @@ from ganger.questions.notes import collect_notes, print_note
 from ganger.questions.settings import Settings
 from ganger.questions.targets import NamedObject, NameQuery, is_single_name, parse_targets, split_name
 from ganger.tables.printer_columns import Header
+from ganger.tables.unsafe_characters import escape_to_one_line
 
 Tables = dict[tuple[Kind, tuple[Header, ...]], list[tuple[ApiObject, list[str]]]]
 """Objects and their cells, by kind and the headers of the table."""

@@ -10,12 +10,13 @@ from typing import TYPE_CHECKING
 import click
 
 from ganger.cli import options
-from ganger.cli.console import current_screen, escape_to_one_line, is_terminal, print_json, wrap_for_stream
+from ganger.cli.console import current_screen, is_terminal, print_json, wrap_for_stream
 from ganger.cli.options import MomentParam
 from ganger.questions.moments import parse_moment_option
 from ganger.questions.notes import print_note, progress_bar
 from ganger.questions.settings import DEFAULT_NAMESPACE, ObservedCluster, Settings
 from ganger.questions.targets import NameQuery, PeriodQuery
+from ganger.tables.unsafe_characters import escape_to_one_line
 
 if TYPE_CHECKING:
     from ganger.replay.replay import ReplayResult

@@ -12,7 +12,7 @@ from ganger.cli.console import current_screen, print_json, print_text
 from ganger.cli.options import MomentParam, pass_settings
 from ganger.cli.source.backends import open_question_backend
 from ganger.cli.source.namespace_hints import print_namespace_hints
-from ganger.cli.text.report import render_report, report_csv
+from ganger.cli.text.report import render_report
 from ganger.domain.errors import GangerError
 from ganger.questions.errors import CannotDo
 from ganger.questions.notes import print_note
@@ -20,6 +20,7 @@ from ganger.questions.open_cluster import may_write_caches
 from ganger.questions.settings import Settings
 from ganger.questions.targets import PeriodQuery
 from ganger.report.totals import BY_LABEL, GROUPINGS, GroupBy, Report, grouping_error_message
+from ganger.tables.csv_table import report_csv
 
 
 class CommandSuggestingPlan(click.Command):

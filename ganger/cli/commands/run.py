@@ -4,7 +4,6 @@ from collections.abc import Callable, Sequence
 
 import click
 
-from ganger.cli.console import escape_to_one_line
 from ganger.cli.options import pass_settings
 from ganger.cli.stop_signals import Shutdown
 from ganger.domain.errors import PluginError
@@ -13,6 +12,7 @@ from ganger.domain.state.state import State
 from ganger.questions.errors import CannotDo
 from ganger.questions.notes import print_logs_as_notes, print_note
 from ganger.questions.settings import Settings
+from ganger.tables.unsafe_characters import escape_to_one_line
 
 
 @click.command()

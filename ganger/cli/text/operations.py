@@ -17,10 +17,11 @@ from ganger.changes.wording import (
     group_by_harm,
     in_listed_order,
 )
-from ganger.cli.console import Screen, align_columns, escape_to_one_line
+from ganger.cli.console import Screen, align_columns
 from ganger.cli.text.lines import FAINT, LABEL, TextLines, wrap_lines
 from ganger.cli.text.short_answer import remedy_lines
 from ganger.cli.text.tables import add_table
+from ganger.tables.unsafe_characters import escape_to_one_line
 
 _HEADERS: Final = ("POSITION", "WHEN", "BY")
 _GAP: Final = "  "

@@ -1,4 +1,4 @@
-"""A report as a table with a summary, and as CSV."""
+"""A report as a table with a summary."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -7,8 +7,7 @@ from msgspec import UNSET
 from msgspec.structs import astuple
 from rich.text import Text
 
-from ganger.cli.console import PIPE, Screen, escape_to_one_line
-from ganger.cli.text.csv_table import format_csv
+from ganger.cli.console import PIPE, Screen
 from ganger.cli.text.lines import TextLines
 from ganger.cli.text.tables import add_listing_table, style_rows
 from ganger.domain.kube.ages import format_seconds
@@ -20,7 +19,8 @@ from ganger.report.summary import (
     mark_wait_part,
     summary_sentences,
 )
-from ganger.report.totals import GroupBy, Report, ReportGroup, grouping_label_key, report_columns
+from ganger.report.totals import GroupBy, Report, ReportGroup, grouping_label_key
+from ganger.tables.unsafe_characters import escape_to_one_line
 
 _WAIT_COLUMNS: Final = ("MEAN WAIT", "MEDIAN", "P95", "MAX")
 _PHASE_COLUMNS: Final = ("IN QUEUE", "SCHEDULING", "STARTUP")
@@ -134,8 +134,3 @@ def _job_state(job: ReportGroup) -> str:
     if has_started is None or is_stopped:
         return "not running"
     return "started" if has_started else "waiting"
-
-
-def report_csv(report: Report, by: GroupBy) -> str:
-    """Format as CSV, one line for each group. There is no total, so that a column can be summed."""
-    return format_csv(report_columns(by), (row.values() for row in report.rows()))

@@ -17,10 +17,10 @@ from ganger.cli.console import (
     CONTINUATION_PREFIX,
     STATUS_COLOURS,
     current_screen,
-    escape_to_one_line,
     print_text,
 )
 from ganger.cli.text.lines import FAINT, LABEL, Cell, TextLines, cell_text, wrap_lines
+from ganger.tables.unsafe_characters import escape_to_one_line
 
 _WRAP_SIGN: Final = "~"
 _NARROW_GAP: Final = 2

@@ -42,6 +42,7 @@ from ganger.why.answer.headline import (
     format_pod_counts,
     headline_of,
     is_stop_told,
+    needs_remedies,
     note_not_yet_shown,
     waits_or_may_not_run,
 )
@@ -128,7 +129,7 @@ def _add_causes_and_remedies(
     page.add_labelled_lines(
         "Out of date?", wrap_lines("; ".join(answer.not_watched or ()), page.fact_width, None)
     )
-    needs_help = in_doubt and answer.verdict is not VerdictKind.DELETED
+    needs_help = needs_remedies(answer)
     if needs_help or answer.changes:  # a job that runs again can have the cause of its preemption
         add_changes(page, answer, is_whole=is_whole, exact=exact)
     if not needs_help:

@@ -166,6 +166,11 @@ def waits_or_may_not_run(answer: Brief) -> bool:
     return bool(findings_to_show(answer)) or _is_object_waiting(answer)
 
 
+def needs_remedies(answer: Brief) -> bool:
+    """Return True if the answer has the part "Would help", even if no remedy is found."""
+    return waits_or_may_not_run(answer) and answer.verdict is not VerdictKind.DELETED
+
+
 def _is_object_waiting(answer: Brief) -> bool:
     has_no_wait = answer.placed or answer.verdict in (VerdictKind.DELETED, VerdictKind.PRESENT)
     return not (has_no_wait or answer.object.kind == "Node")

@@ -234,7 +234,7 @@ def _failed_checks_notes(jobs: Iterable[UnstartedJob]) -> Iterator[str]:
 
 def _unchecked_jobs_note(jobs: int) -> str:
     verbs = by_count(jobs, "was not checked in time, and is", "were not checked in time, and are")
-    return f"{count_noun(jobs, 'job')} that may be waiting {verbs} not listed. `ganger why -A` checks all"
+    return f"{count_noun(jobs, 'job')} that may be waiting {verbs} not listed"
 
 
 def _incompleteness_notes(state: State, namespace: str | None, recorded: set[str] | None) -> Iterator[str]:

@@ -1,10 +1,13 @@
 """A position opens its event in words."""
 
+import re
+
 import pytest
 
 from ganger.domain.kube.kinds import NODE
 from support.objects.build import node, pod
 from support.pages.html_pages import Page
+from support.pages.served_examples import CLUSTERS, SAVED, serve_incident, serve_saved
 
 
 def text_of(api, position):
@@ -38,3 +41,32 @@ def test_position_without_an_event_gets_an_error_page(api, position, code):
     reply = api.client.get(f"/ui/log/{position}")
     assert reply.status_code == code
     assert position in Page(reply.text).text
+
+
+def lead_of(page):
+    return Page(re.search(r'<p class="verdict">.*?</p>', page)[0]).text
+
+
+@pytest.mark.parametrize("source", ["too-few-gpus", "kueue", "native", "no-pods", "volcano"])
+def test_event_of_a_rejection_leads_with_the_cause_in_the_list_of_decisions(api, source):
+    prefix = ""
+    if source in SAVED:
+        serve_saved(api, CLUSTERS / f"{source}.json")
+    else:
+        prefix = serve_incident(api, source)
+    decisions = api.client.get(f"{prefix}/ui/decisions?only=rejections").text
+    rows = re.findall(r'<details id="event-(\d+)">\s*(<summary>.*?</summary>)', decisions, re.DOTALL)
+    assert rows
+    for position, row in rows:
+        cause = lead_of(api.client.get(f"{prefix}/ui/log/{position}").text).partition(": ")[2]
+        assert cause
+        assert cause in Page(row).text
+
+
+def test_rejection_keeps_the_message_of_the_scheduler_below_its_cause(api):
+    api.served.cluster.apply([node("n1", cpu="1"), pod("a", cpu="2")])
+    api.settle()
+    lead = lead_of(api.client.get("/ui/log/3").text)
+    assert lead.startswith("Unschedulable and stuck: ")
+    assert "0/1 nodes" not in lead
+    assert "attempt 1: Unschedulable" in text_of(api, 3)

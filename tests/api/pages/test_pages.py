@@ -15,7 +15,7 @@ from starlette.types import Message
 
 from ganger.api import concurrency_limits
 from ganger.api.errors import TooManyRequests
-from ganger.api.pages.formatting import format_short_time, shorten_gpu_amounts, wrap_times_in_html
+from ganger.api.pages.formatting import format_short_time, sentence_html, shorten_gpu_amounts
 from ganger.api.pages.routes import ROWS_PER_PAGE
 from ganger.counterfactuals import search_budget
 from ganger.domain.events import SchedulerConfigured
@@ -66,7 +66,8 @@ def _crawl(api: Api, start: str) -> dict[str, Page]:
 
 def _same_moment(link: str, start: str) -> bool:
     asked, meant = parse_qs(urlsplit(link).query), parse_qs(urlsplit(start).query)
-    is_page = "/ui" in urlsplit(link).path and not link.endswith((".css", ".svg", "/ui/clusters"))
+    path = urlsplit(link).path
+    is_page = "/ui" in path and not path.endswith((".css", ".csv", ".svg", "/ui/clusters"))
     return (
         is_page
         and "/ui/log/" not in link  # an event has its own moment
@@ -230,7 +231,7 @@ def _is_shown(shown: str, text: str) -> bool:
         text,
         format_subject(text),
         format_short_time(text),
-        wrap_times_in_html(text).striptags(),
+        sentence_html(text).striptags(),
         shorten_gpu_amounts(text),
     ]
     forms += [text.rpartition("/")[2]] if re.fullmatch(r"\w*PodGroup/[^ /]+/[^ /]+", text) else []

@@ -8,16 +8,20 @@ from functools import partial
 import pytest
 
 from ganger.cli.main import run
-from ganger.sources.reading.files import open_file_source
-from ganger.sources.reading.observation_source import ReadTally
-from ganger.sources.reading.write_observations import write_sources_to_log
+from ganger.cli.text.why import render_why
+from ganger.domain.kube.kinds import find_kind
+from ganger.domain.kube.phrase import Ref
 from ganger.store.engine import Store
 from ganger.store.files.importing import import_log
+from ganger.why.question import search_budget
+from ganger.why.question import why as explain
+from support.objects.build import group, node, pod
 from support.pages.html_pages import Page
+from support.pages.served_examples import CLUSTERS, SAVED, serve_saved
 from support.paths import REPO
 from support.running.api_world import GANGER_V1, Api
 
-SAVED = ("jobset", "kai", "kueue", "kueue-lent", "leaderworkerset", "native", "pending", "volcano")
+WITH_WAITING_JOB = ("jobset", "kai", "kueue", "kueue-lent", "leaderworkerset", "native", "pending", "volcano")
 
 Terminal = Callable[..., str]
 
@@ -56,11 +60,10 @@ def _assert_same_remedies(page: str, why: Terminal, would_help: list[dict]) -> N
 
 
 @pytest.mark.slow(one_in=2)
-@pytest.mark.parametrize("saved", SAVED)
+@pytest.mark.parametrize("saved", WITH_WAITING_JOB)
 def test_page_offers_the_remedies_of_the_terminal(api: Api, terminal: Terminal, saved: str) -> None:
-    file = REPO / "examples" / "clusters" / f"{saved}.json"
-    with open_file_source(file, file.name, ReadTally()) as source:
-        write_sources_to_log(api.served.cluster, api.clock, [source])
+    file = CLUSTERS / f"{saved}.json"
+    serve_saved(api, file)
     job = api.get(f"{GANGER_V1}/why")["items"][0]["job"]
     kind, namespace, name = job["kind"].lower(), job["namespace"], job["name"]
     path = f"/namespaces/{namespace}/{kind}s/{name}"
@@ -84,3 +87,57 @@ def test_later_remedy_that_deletes_running_work_has_no_command(
     assert "kubectl delete" not in page
     why = partial(terminal, "podgroup/llama-pretrain", "-n", "research", "-f", str(file))
     _assert_same_remedies(page, why, would_help)
+
+
+def _assert_page_has_printed_remedies(api: Api, subject: str) -> list[str]:
+    """Compare the page of a Pod or a gang with the terminal's text, and return the offered remedies."""
+    ref = Ref.parse(subject)
+    kind = find_kind(ref.kind)
+    path = f"/namespaces/{ref.namespace}/{kind.plural}/{ref.name}"
+    page = api.client.get(f"/ui{path}").raise_for_status().text
+    if "has no Pods, so this page is about" in page:  # `why` also answers for the job
+        assert "<h2>Would help</h2>" in page
+        return []
+    answer = explain(api.served.cluster, kind, ref.key, budget=search_budget(None))
+    _, has_help, printed = render_why(answer).plain.partition("Would help")
+    _, has_section, section = page.partition("<h2>Would help</h2>")
+    assert bool(has_section) is bool(has_help), subject
+    section = section.partition("</section>")[0]
+    remedies = [each.change.replace("`", "") for each in answer.would_help]
+    offered = _in_order(Page(section.partition("<details")[0]).text, remedies)
+    assert offered == _in_order(printed.replace("`", ""), remedies), subject
+    for link in Page(section).links:
+        if "/whatif" in link:
+            assert "could not simulate" not in api.client.get(link).raise_for_status().text, link
+    return offered
+
+
+@pytest.mark.slow(ci_one_in=3)
+@pytest.mark.parametrize("saved", SAVED)
+def test_each_gang_and_one_of_its_pods_offer_the_remedies_of_the_terminal(api: Api, saved: str) -> None:
+    serve_saved(api, CLUSTERS / f"{saved}.json")
+    state = api.served.cluster.state
+    one_each = {each.group or key.rpartition("-")[0]: key for key, each in state.pods.items()}
+    for kind, keys in (
+        ("CompositePodGroup", state.composites),
+        ("PodGroup", state.groups),
+        ("Pod", one_each.values()),
+    ):
+        for key in list(keys):
+            _assert_page_has_printed_remedies(api, f"{kind}/{key}")
+
+
+@pytest.mark.parametrize(
+    ("pods", "subject"),
+    [
+        ([pod(name, group="g", schedulerName="other") for name in "ab"], "PodGroup/default/g"),
+        ([pod(name, group="g", schedulerName="other") for name in "ab"], "Pod/default/a"),
+        ([], "PodGroup/default/g"),
+        ([pod("a", group="absent")], "Pod/default/a"),
+    ],
+    ids=["gang of another scheduler", "Pod of another scheduler", "no Pods", "no group"],
+)
+def test_object_that_is_in_no_queue_has_remedies(api: Api, pods: list[dict], subject: str) -> None:
+    api.served.cluster.apply([node("n1"), group("g", min_count=2), *pods])
+    api.settle()
+    assert _assert_page_has_printed_remedies(api, subject)

@@ -104,6 +104,7 @@ def _urls_without_object(api, past):
     yield from (f"{GANGER_V1}/{each}" for each in queries)
     yield from ("/ui", "/ui/quota", "/ui/report", "/ui/why", "/ui/decisions", "/ui/find?object=queue")
     yield from (f"{GANGER_V1}/changes?all=true", "/ui/changes?all=true")
+    yield from (f"/ui/report.csv?by={each}" for each in ("namespace", "queue", "job"))
     yield from (f"/ui/log/{each + 1}" for each in range(past, api.served.cluster.position))
 
 
@@ -204,7 +205,7 @@ def test_report_names_the_queue_of_a_job_that_only_its_cache_has(api, tmp_path):
     record.see(node("n2"))
     record.cluster.save_snapshot(record.cluster.state)
     api.served.cluster.refresh()
-    urls = (f"{GANGER_V1}/report?by=queue", "/ui/report?by=queue")
+    urls = (f"{GANGER_V1}/report?by=queue", "/ui/report?by=queue", "/ui/report.csv?by=queue")
     assert "our-queue" in str(api.get(urls[0]))
     require_tokens(api, tmp_path, ada={"namespaces": ["lab"]})
     for url in urls:

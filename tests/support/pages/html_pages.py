@@ -2,7 +2,7 @@
 
 from html.parser import HTMLParser
 
-WITHIN_WORDS = frozenset({"time", "wbr"})
+WITHIN_WORDS = frozenset({"code", "time", "wbr"})
 VOID = frozenset({"br", "input", "link", "meta", "wbr"})
 
 

@@ -1,0 +1,101 @@
+"""A page shows no backticks, and names its controls instead of flags."""
+
+import html
+import re
+from collections import Counter
+from collections.abc import Iterator
+from urllib.parse import parse_qs, urlsplit
+
+import pytest
+
+from ganger.api.pages.formatting import sentence_html
+from ganger.changes import hints
+from support.objects.build import group, node, pod
+from support.pages.html_pages import Page
+from support.pages.served_examples import CLUSTERS, SAVED, serve_incident, serve_saved
+from support.running.api_world import Api
+
+FLAG_WITH_CONTROL = re.compile(r"(?<![\w-])--(?:all|at|by|deadline|level|since|until)(?![\w-])|ganger why -A")
+PAGES_OF_A_KIND = 2
+WITHOUT_LINK = (
+    "/find?object=a",
+    "/decisions?reason=none",
+    "/decisions?namespace=none",
+    "/changes/1",
+    "/none",
+)
+
+
+def _kind_of_page(link: str) -> str:
+    path = re.sub(
+        r"/namespaces/[^/]+/(\w+)/[^/]+|/(nodes|log|changes)/[^/]+", r"/\1\2/*", urlsplit(link).path
+    )
+    return f"{path} {sorted(parse_qs(urlsplit(link).query).keys() & {'level', 'queue'})}"
+
+
+def _walk(api: Api, root: str) -> Iterator[tuple[str, str]]:
+    """Yield the link and the HTML of some pages of each kind."""
+    left, seen, kinds = [root, *(root + each for each in WITHOUT_LINK)], set(), Counter()
+    while left:
+        link = left.pop(0).partition("#")[0]
+        if link in seen or kinds[_kind_of_page(link)] == PAGES_OF_A_KIND:
+            continue
+        seen.add(link)
+        kinds[_kind_of_page(link)] += 1
+        reply = api.client.get(link)
+        if reply.headers["content-type"].startswith("text/html"):
+            yield link, reply.text
+            left += [each for each in Page(reply.text).links if each.startswith(root)]
+
+
+def _assert_words_of_pages(api: Api, root: str) -> set[str]:
+    """Return the kinds of page that were read."""
+    faults, kinds = [], set()
+    for link, page in _walk(api, root):
+        kinds.add(_kind_of_page(link).split()[0].removeprefix(root))
+        # Manifests, events and commands are shown as they are. Tooltips count as text.
+        text = html.unescape(re.sub(r"<pre.*?</pre>", "", page, flags=re.DOTALL))
+        found = (*re.finditer("`", text), *FLAG_WITH_CONTROL.finditer(text))
+        faults += [(link, text[max(each.start() - 80, 0) : each.end() + 40]) for each in found]
+    assert faults == []
+    return kinds
+
+
+@pytest.mark.slow(one_in=15, ci_one_in=3)
+@pytest.mark.parametrize("saved", SAVED)
+def test_pages_of_a_saved_cluster(api: Api, saved: str) -> None:
+    serve_saved(api, CLUSTERS / f"{saved}.json")
+    assert _assert_words_of_pages(api, "/ui") >= {"", "/decisions", "/find", "/nodes", "/report"}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["too-few-gpus", "ran-yesterday"])
+def test_pages_of_an_incident(api: Api, name: str) -> None:
+    kinds = _assert_words_of_pages(api, f"{serve_incident(api, name)}/ui")
+    assert kinds >= {"/changes", "/changes/*", "/log", "/log/*", "/nodes/*", "/pods/*", "/podgroups/*"}
+
+
+def test_command_in_a_remedy_is_shown_as_code(api: Api) -> None:
+    api.served.cluster.apply([node("n"), group("g", min_count=1), pod("a", group="g", schedulerName="other")])
+    api.settle()
+    assert "<code>ganger config set</code>" in api.client.get("/ui/namespaces/default/podgroups/g").text
+    assert "/podgroups/*" in _assert_words_of_pages(api, "/ui")
+
+
+@pytest.mark.parametrize("hint", [value for name, value in vars(hints).items() if name.isupper()])
+def test_each_hint_of_changes_has_words_for_the_page(hint: str) -> None:
+    assert FLAG_WITH_CONTROL.search(hint)
+    assert not FLAG_WITH_CONTROL.search(sentence_html(hint))
+
+
+@pytest.mark.parametrize(
+    ("text", "shown"),
+    [
+        ("<i> `a<b>`", "&lt;i&gt; <code>a&lt;b&gt;</code>"),
+        ("`logs --since-time=2026-03-02T10:40:00Z`", "<code>logs --since-time=2026-03-02T10:40:00Z</code>"),
+        ("a ` alone", "a ` alone"),
+        ("the lines with ```", "the lines with ```"),
+    ],
+)
+def test_code_is_escaped_and_otherwise_unchanged(text: str, shown: str) -> None:
+    assert sentence_html(text) == shown
