@@ -4,6 +4,7 @@ import re
 
 import pytest
 
+from ganger.audit.rejections import Paging, RejectionFilter, select_rejections
 from ganger.domain.kube.kinds import NODE
 from support.objects.build import node, pod
 from support.pages.html_pages import Page
@@ -61,6 +62,17 @@ def test_event_of_a_rejection_leads_with_the_cause_in_the_list_of_decisions(api,
         cause = lead_of(api.client.get(f"{prefix}/ui/log/{position}").text).partition(": ")[2]
         assert cause
         assert cause in Page(row).text
+
+
+def test_later_events_of_a_rejection_have_its_cause(api):
+    serve_saved(api, CLUSTERS / "native.json")
+    cluster = api.served.cluster
+    rejection = max(
+        select_rejections(cluster, RejectionFilter(), Paging()), key=lambda each: len(each.events)
+    )
+    assert len(rejection.events) > 1
+    (lead,) = {lead_of(api.client.get(f"/ui/log/{each}").text) for each in rejection.events}
+    assert lead.startswith("Unschedulable")
 
 
 def test_rejection_keeps_the_message_of_the_scheduler_below_its_cause(api):

@@ -5,16 +5,15 @@ import re
 from collections.abc import Callable
 from functools import partial
 
+import msgspec
 import pytest
 
 from ganger.cli.main import run
 from ganger.cli.text.why import render_why
-from ganger.domain.kube.kinds import find_kind
 from ganger.domain.kube.phrase import Ref
 from ganger.store.engine import Store
 from ganger.store.files.importing import import_log
-from ganger.why.question import search_budget
-from ganger.why.question import why as explain
+from ganger.why.answer.explanation import Explanation
 from support.objects.build import group, node, pod
 from support.pages.html_pages import Page
 from support.pages.served_examples import CLUSTERS, SAVED, serve_saved
@@ -90,15 +89,11 @@ def test_later_remedy_that_deletes_running_work_has_no_command(
 
 
 def _assert_page_has_printed_remedies(api: Api, subject: str) -> list[str]:
-    """Compare the page of a Pod or a gang with the terminal's text, and return the offered remedies."""
+    """Compare the page of an object with the terminal's text, and return the offered remedies."""
     ref = Ref.parse(subject)
-    kind = find_kind(ref.kind)
-    path = f"/namespaces/{ref.namespace}/{kind.plural}/{ref.name}"
+    path = f"/namespaces/{ref.namespace}/{ref.kind.lower()}s/{ref.name}"
     page = api.client.get(f"/ui{path}").raise_for_status().text
-    if "has no Pods, so this page is about" in page:  # `why` also answers for the job
-        assert "<h2>Would help</h2>" in page
-        return []
-    answer = explain(api.served.cluster, kind, ref.key, budget=search_budget(None))
+    answer = msgspec.convert(api.get(f"{GANGER_V1}{path}/why"), Explanation)  # as `why --server` does
     _, has_help, printed = render_why(answer).plain.partition("Would help")
     _, has_section, section = page.partition("<h2>Would help</h2>")
     assert bool(has_section) is bool(has_help), subject
@@ -114,7 +109,7 @@ def _assert_page_has_printed_remedies(api: Api, subject: str) -> list[str]:
 
 @pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize("saved", SAVED)
-def test_each_gang_and_one_of_its_pods_offer_the_remedies_of_the_terminal(api: Api, saved: str) -> None:
+def test_jobs_gangs_and_pods_offer_the_remedies_of_the_terminal(api: Api, saved: str) -> None:
     serve_saved(api, CLUSTERS / f"{saved}.json")
     state = api.served.cluster.state
     one_each = {each.group or key.rpartition("-")[0]: key for key, each in state.pods.items()}
@@ -125,6 +120,8 @@ def test_each_gang_and_one_of_its_pods_offer_the_remedies_of_the_terminal(api: A
     ):
         for key in list(keys):
             _assert_page_has_printed_remedies(api, f"{kind}/{key}")
+    for job in (each["job"] for each in api.get(f"{GANGER_V1}/why")["items"]):
+        _assert_page_has_printed_remedies(api, f"{job['kind']}/{job['namespace']}/{job['name']}")
 
 
 @pytest.mark.parametrize(

@@ -4,6 +4,7 @@ import html
 import re
 from collections import Counter
 from collections.abc import Iterator
+from pathlib import Path
 from urllib.parse import parse_qs, urlsplit
 
 import pytest
@@ -73,6 +74,19 @@ def test_pages_of_a_saved_cluster(api: Api, saved: str) -> None:
 def test_pages_of_an_incident(api: Api, name: str) -> None:
     kinds = _assert_words_of_pages(api, f"{serve_incident(api, name)}/ui")
     assert kinds >= {"/changes", "/changes/*", "/log", "/log/*", "/nodes/*", "/pods/*", "/podgroups/*"}
+
+
+@pytest.mark.slow(one_in=4, ci_one_in=2)
+@pytest.mark.parametrize("saved", ["pending", "no-pods", "preempted", "image-pull"])
+def test_messages_of_other_programs(api: Api, tmp_path: Path, saved: str) -> None:
+    """The API server and container runtimes also put names between backticks."""
+    file = tmp_path / "cluster.json"
+    text = (CLUSTERS / f"{saved}.json").read_text()
+    text, count = re.subn(r'("message": ?"(?:[^"\\]|\\.)+)"', r'\1 `name`"', text)
+    assert count
+    file.write_text(text)
+    serve_saved(api, file)
+    _assert_words_of_pages(api, "/ui")
 
 
 def test_command_in_a_remedy_is_shown_as_code(api: Api) -> None:
