@@ -13,7 +13,7 @@ from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
 from pydantic import Field
 
-from ganger.api.pages.frame import At, PageFrame, QuestionPageRoute, resolve_time_field
+from ganger.api.pages.frame import At, PageFrame, QuestionPageRoute
 from ganger.api.pages.links import ROOT
 from ganger.api.pages.templating import LATER_MARKER, stream_page_parts
 from ganger.api.routers.rejections import FilterQuery, make_examiner
@@ -82,11 +82,7 @@ def decisions(request: Request, served: ExistingCluster, query: Annotated[_Query
         page = PageFrame(request, cluster, query.at, state, now)
         page.enable_live_updates()
     page.carry_parameters_into_links("reason", "stage", "object", "only")
-    wanted = replace(
-        query.to_filter(request, cluster),
-        since=resolve_time_field(cluster, "since", query.since),
-        until=resolve_time_field(cluster, "until", query.until),
-    )
+    wanted = query.to_filter(request, cluster)
     end = page.position + 1
     before = min(query.before or end, end)
     examiner = make_examiner(request, served, page.time_budget_s(served.pages))

@@ -8,7 +8,8 @@ from fastapi.responses import RedirectResponse, Response
 from ganger.api.access import user_access_of
 from ganger.api.clusters import AllClusters
 from ganger.api.concurrency_limits import ConcurrencyLimit, concurrency_limits_of
-from ganger.api.pages.frame import At, PageFrame, PageRoute, render_stateless_page, resolve_human_time
+from ganger.api.pages.address import exact_time
+from ganger.api.pages.frame import At, PageFrame, PageRoute, render_stateless_page
 from ganger.api.pages.links import ROOT, Links
 from ganger.api.served_cluster import ExistingCluster
 from ganger.api.subjects import make_name_resolver
@@ -21,8 +22,8 @@ from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
 from ganger.history.lookup.partial_names import objects_with_similar_name
 from ganger.history.lookup.search import search_objects, to_search_result
-from ganger.history.times.moments import is_position_time_or_age
-from ganger.history.times.written_times import AGE
+from ganger.history.times.moments import is_relative_time
+from ganger.history.times.written_times import AGE, is_age_or_written_time
 from ganger.questions.errors import WrongUse
 from ganger.questions.named_objects import Purpose
 from ganger.questions.targets import NameQuery
@@ -64,7 +65,7 @@ def find(request: Request, served: ExistingCluster, text: SearchText = "", at: A
     """Redirect to the object, moment or cluster in the search field, or list what the text may mean."""
     cluster = served.cluster
     name, moment = _split_name_and_moment(cluster, text.split())
-    at = moment or at
+    at = at if moment is None else moment or None
     links = Links(request, at)
     if not name:
         return RedirectResponse(links.to())
@@ -84,11 +85,14 @@ def find(request: Request, served: ExistingCluster, text: SearchText = "", at: A
         if position := _find_creation_within_minute(cluster, subject, now):
             return RedirectResponse(links.of(subject, at=position))
     if len(clusters) == 1 and not results:
-        return RedirectResponse(Links(request, moment).cluster(clusters[0]))
-    if name.isdecimal() and not (results or clusters):
+        return RedirectResponse(Links(request, moment or None).cluster(clusters[0]))
+    if _is_moment(name) and not (results or clusters):
         return RedirectResponse(links.to(at=name))
+    if moment is not None:
+        return RedirectResponse(links.to("/find", object=name))
     page = PageFrame(request, served.cluster, at, state, now)
-    page.set_search_text(name)
+    page.carry_parameters_into_links("object")
+    page.add_unredacted_values(searched=name)
     return page.render(
         "find.html",
         title="Find",
@@ -120,21 +124,21 @@ def _find_creation_within_minute(cluster: Cluster, subject: str, now: int) -> in
     return cluster.log.position_at(created) if now < created < now + 60 * SECOND else None
 
 
-def _split_name_and_moment(cluster: Cluster, words: list[str]) -> tuple[str, str | None]:
-    """Split search words into an object name (may be empty) and a time or log position (may be None).
+def _is_moment(text: str) -> bool:
+    return is_age_or_written_time(text) or not is_relative_time(text)
 
-    `job llama` becomes `job/llama`. A lone number, or an age without a minus such as `3d`, counts as part of
-    the name.
+
+def _split_name_and_moment(cluster: Cluster, words: list[str]) -> tuple[str, str | None]:
+    """Split search words into an object name (may be empty) and an `exact_time` (may be None).
+
+    `job llama` becomes `job/llama`. A lone word such as `42` or `monday`, or an age without a minus such as
+    `3d`, counts as part of the name.
     """
-    if len(words) == 1 and words[0].isdecimal():
-        return words[0], None
+    if len(words) == 1 and words[0].isalnum():
+        return words[0].lower(), None
     for name, rest in (([], words), (words[:1], words[1:]), (words[:2], words[2:]), (words[-1:], words[:-1])):
         text = " ".join(rest).removeprefix("at ")
         may_be_name = AGE.fullmatch(text) is not None and not text.startswith("-")
-        if (
-            moment := text
-            if is_position_time_or_age(text) and not may_be_name
-            else resolve_human_time(cluster, text)
-        ):
-            return "/".join(name).lower(), moment
+        if _is_moment(text) and not may_be_name:
+            return "/".join(name).lower(), exact_time(cluster, "at", text)
     return "/".join(words).lower(), None

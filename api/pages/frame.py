@@ -3,11 +3,12 @@
 import re
 from collections.abc import Callable, Coroutine, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Annotated, Any, Final, NamedTuple
 
 from fastapi import APIRouter, Query, Request
 from fastapi.exceptions import RequestValidationError
-from fastapi.responses import RedirectResponse, Response
+from fastapi.responses import Response
 from markupsafe import Markup
 from pydantic import BeforeValidator
 from starlette.concurrency import run_in_threadpool
@@ -19,21 +20,23 @@ from ganger.api.concurrency_limits import (
     concurrency_limits_of,
     run_in_question_slot,
 )
-from ganger.api.errors import WrongPath, bad_parameter_error, bad_value_error, handle_ganger_error
+from ganger.api.errors import WrongPath, bad_parameter_error, handle_ganger_error
+from ganger.api.pages.address import TIME_PARAMETERS, redirect_to_exact_times
 from ganger.api.pages.formatting import (
     sentence_html,
     shorten_gpu_amounts,
     split_at_mentions,
     wrap_times_in_html,
 )
-from ganger.api.pages.links import ROOT, Links
+from ganger.api.pages.links import ROOT, Links, link_to_requested_page
 from ganger.api.pages.lists import LISTED_KINDS
 from ganger.api.pages.page_cache import PageCache
 from ganger.api.pages.templating import PageInParts, html_response, render_template
+from ganger.api.pages.too_early import TooEarly, check_not_too_early
 from ganger.api.served_cluster import get_existing_cluster
 from ganger.api.suggestions import with_suggestion
 from ganger.api.tenants.answers import redact_page_values
-from ganger.domain.errors import GangerError
+from ganger.domain.errors import Expired, GangerError, NotFound
 from ganger.domain.kube.kinds import NODE, POD_GROUP, WORKLOAD
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import rfc3339
@@ -42,7 +45,7 @@ from ganger.history.gaps import damage_notes, describe_gaps_at
 from ganger.history.group_origins import GroupOrigins
 from ganger.history.recent_versions import is_dump
 from ganger.history.timeline import TimeWindow
-from ganger.history.times.moments import MOMENT_FORMS, Moment, human_time_to_rfc3339, is_position_time_or_age
+from ganger.history.times.moments import MOMENT_FORMS, Moment
 from ganger.history.times.present import default_period_end
 from ganger.interpreting.workloads.jobs.registry import READERS
 from ganger.interpreting.workloads.read_kinds.kueue import CLUSTER_QUEUE
@@ -78,12 +81,20 @@ class PageRoute(PastStateRoute):
     def get_route_handler(self) -> Callable[[Request], Coroutine[Any, Any, Response]]:
         answer = super().get_route_handler()
 
+        async def answer_at_exact_times(request: Request) -> Response:
+            try:
+                return await redirect_to_exact_times(request) or await answer(request)
+            except (NotFound, Expired) as error:
+                at = request.query_params.get("at")
+                if at and "name" in request.path_params and not isinstance(error, WrongPath):
+                    cluster = (await get_existing_cluster(request)).cluster
+                    await run_in_question_slot(request, partial(check_not_too_early, request, cluster, at))
+                raise
+
         async def handle_page_request(request: Request) -> Response:
             try:
                 with skipping_damage():  # `PageFrame.render` names it
-                    return await _redirect_to_exact_time(request) or _apply_prefer_minimal_header(
-                        request, await answer(request)
-                    )
+                    return _apply_prefer_minimal_header(request, await answer_at_exact_times(request))
             except RequestValidationError as wrong:
                 return await _error_page(request, bad_parameter_error(wrong))
             except WrongPath as error:
@@ -99,44 +110,6 @@ class QuestionPageRoute(PageRoute):
 
     def concurrency_limit_for(self, request: Request) -> ConcurrencyLimit | None:
         return concurrency_limits_of(request).questions
-
-
-async def _redirect_to_exact_time(request: Request) -> Response | None:
-    """Redirect a URL with a time like `at=yesterday 14:30` to a permanent one; None if not needed.
-
-    The redirect makes a saved or shared link show the same moment tomorrow.
-    """
-    at = request.query_params.get("at")
-    if not at or is_position_time_or_age(at):
-        return None
-    cluster = (await get_existing_cluster(request)).cluster
-    exact = await run_in_threadpool(resolve_time_field, cluster, "at", at)
-    return RedirectResponse(
-        f"{_current_page_url(request)}?{request.url.include_query_params(at=exact).query}"
-    )
-
-
-def resolve_time_field(cluster: Cluster, field: str, text: str | None) -> str | None:
-    """Return the time of a form's field as the API takes it. Raises BadRequest if it is no time."""
-    if not text or is_position_time_or_age(text):
-        return text
-    exact = resolve_human_time(cluster, text, field)
-    if exact is None:
-        raise bad_value_error(
-            field, text, f"must be a time (yesterday 14:30, 14 Jan 06:43, 2 hours ago), {MOMENT_FORMS}"
-        )
-    return exact
-
-
-def resolve_human_time(cluster: Cluster, text: str, field: str = "at") -> str | None:
-    """Convert a time such as `yesterday 14:30` to RFC 3339; None if `text` is no such time.
-
-    Raises BadRequest for a day or time that does not exist.
-    """
-    try:
-        return human_time_to_rfc3339(cluster, text)
-    except ValueError as error:
-        raise bad_value_error(field, text, str(error)) from error
 
 
 def _apply_prefer_minimal_header(request: Request, page: Response) -> Response:
@@ -185,6 +158,7 @@ class PageFrame:
         )
         self._values |= {
             "changed": self.link_with_parameters,
+            "chosen": self.chosen,
             "has_history": not is_dump(cluster, state),
             "has_queues": self.has_queues,
             "names": self.names,
@@ -203,10 +177,6 @@ class PageFrame:
         """Make the browser refresh the page after any event; not for the past or a saved file."""
         if self._values["at"] is None and not self._values["is_saved"]:
             self._values["stream"] = self.now.event_stream_url(after=self.position)
-
-    def set_search_text(self, name: str) -> None:
-        """Show `name` in the search field and in the page's own address."""
-        self._values |= {"searched": name, "here": self.now.to("/find", object=name)}
 
     def add_unredacted_values(self, **parameters: str) -> None:
         """Pass user input to the templates unredacted: redaction would confirm a guessed name."""
@@ -227,7 +197,7 @@ class PageFrame:
 
     def link_with_parameters(self, query: Mapping[str, object]) -> str:
         """Return this page's URL with `query` overriding its current parameters."""
-        return self.now.to(self._request.url.path.removeprefix(ROOT), **{**self.chosen, **query})
+        return link_to_requested_page(self._request, {**self.chosen, **query})
 
     def render(self, template: str, **values: object) -> Response:
         self._values["may_read_events"] = self.may_read_events()
@@ -266,19 +236,20 @@ def render_stateless_page(request: Request, template: str, **values: object) -> 
     return html_response(template, _base_template_values(request, None) | redact_page_values(request, values))
 
 
-def _current_page_url(request: Request) -> str:
-    return Links(request, None).to(request.url.path.removeprefix(ROOT))
-
-
 def _base_template_values(request: Request, at: str | None) -> dict[str, object]:
+    requested = _nonempty_parameters(request, *request.query_params)
+    here = link_to_requested_page(request, {})
     return {
         "cluster": request.app.state.title
         or request.scope.get(CLUSTER_KEY, request.app.state.clusters.default),
         "links": Links(request, at),
         "now": Links(request, None),
-        "here": _current_page_url(request),
+        "here": here,
+        "requested": requested,
+        "retry": lambda query: link_to_requested_page(request, requested | query),
+        "time_parameters": TIME_PARAMETERS,
         "user": user_access_of(request).user,
-        "searched": "",
+        "searched": requested.get("object", "") if here == Links(request, None).to("/find") else "",
         "at": at,
         "of_view": _nonempty_parameters(request, *_VIEW_PARAMETERS),
         "kinds": LISTED_KINDS,
@@ -309,12 +280,11 @@ async def _error_page(request: Request, error: GangerError) -> Response:
 
 
 async def _redacted_error_values(request: Request, error: GangerError) -> dict[str, object]:
+    values = {"error": str(error), "first": error.first if isinstance(error, TooEarly) else None}
     try:
-        return await run_in_threadpool(
-            redact_page_values, request, {"error": str(error)}, http_status_code(error)
-        )
+        return await run_in_threadpool(redact_page_values, request, values, http_status_code(error))
     except GangerError as outage:  # the filter needs the store and the user's rights
-        return {"error": str(outage)}
+        return {"error": str(outage), "first": None}
 
 
 # The objects in the sentences of a page: by the kinds that the cluster has, and as links.

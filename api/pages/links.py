@@ -55,6 +55,11 @@ class Links:
         return f"{self._prefix}/ganger/v1{_path_of_subject(subject)}/{what}{query}"
 
 
+def link_to_requested_page(request: Request, query: Mapping[str, object]) -> str:
+    """Link to the page of `request` with another query; parameters that are None or empty are left out."""
+    return _build_url(Links(request, None).to(request.url.path.removeprefix(ROOT)), query)
+
+
 def _build_url(path: str, parameters: Mapping[str, object]) -> str:
     given = {name: value for name, value in parameters.items() if value not in (None, "")}
     return PageLink(path + (f"?{urlencode(given)}" if given else ""))

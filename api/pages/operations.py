@@ -3,7 +3,7 @@
 import math
 from collections.abc import Iterator
 from functools import partial
-from typing import Annotated, Final
+from typing import Annotated
 
 from fastapi import APIRouter, Path, Query, Request
 from fastapi.responses import Response
@@ -11,7 +11,7 @@ from pydantic import BaseModel, Field
 
 from ganger.api.clusters import AllClusters
 from ganger.api.concurrency_limits import ConcurrencyLimit, run_in_question_slot
-from ganger.api.pages.frame import At, MarkedChange, PageFrame, PageRoute, resolve_time_field
+from ganger.api.pages.frame import At, MarkedChange, PageFrame, PageRoute
 from ganger.api.pages.links import ROOT
 from ganger.api.pages.slider import render_timeline_part
 from ganger.api.pages.templating import LATER_MARKER, stream_page_parts
@@ -22,9 +22,6 @@ from ganger.api.url_parameters import MAX_INT64, parse_time, state_as_of
 from ganger.changes.items import Changes
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.history.timeline import TimeWindow
-from ganger.worker.cluster import Cluster
-
-_PERIOD_PARAMETERS: Final = ("since", "from", "until", "to")
 
 
 class _SearchPageRoute(PageRoute):
@@ -63,28 +60,24 @@ async def one_operation(
 
 
 class _ChangesPage:
-    """One request for the operations of a period, or for the operation at `position`.
-
-    The search gets the times as they were typed, so that `2 hours ago` joins it again a moment later.
-    Links get exact times.
-    """
+    """One request for the operations of a period, or for the operation at `position`."""
 
     def __init__(self, request: Request, served: ServedCluster, query: _Query, position: int | None) -> None:
         self._request = request
         self._served = served
         self._query = query
         self._position = position
-        self._typed = {name: request.query_params.get(name) or None for name in _PERIOD_PARAMETERS}
 
     async def answer(self, searches: SharedSearches) -> Response:
         request = self._request
-        page, exact, asked = await run_in_question_slot(request, self._read_period)
+        page, exact = await run_in_question_slot(request, self._read_period)
         patience_s = math.inf if page.chosen.get("check") == "all" else searches.page_patience_s
+        asked = exact.model_copy(update={"asked": self._query.asked})
         answer = await wait_for_changes(request, searches, self._served, asked, patience_s)
         return await run_in_question_slot(request, partial(self._render, page, exact, answer))
 
-    def _read_period(self) -> tuple[PageFrame, ChangesQuery, ChangesQuery]:
-        """Return the frame, and the question with exact and with typed times.
+    def _read_period(self) -> tuple[PageFrame, ChangesQuery]:
+        """Return the frame, and the question.
 
         The period ends at `until`, but not after the page's moment.
         """
@@ -93,18 +86,13 @@ class _ChangesPage:
         with state_as_of(cluster, query.at) as (state, now):
             page = PageFrame(self._request, cluster, query.at, state, now)
         page.carry_parameters_into_links("all")
-        since = _resolve_edge(page, cluster, "since", "from")
-        until = _resolve_edge(page, cluster, "until", "to")
-        typed_since = self._typed["since"] or self._typed["from"]
-        typed_until = self._typed["until"] or self._typed["to"]
+        since = page.chosen.get("since") or page.chosen.get("from")
+        until = page.chosen.get("until") or page.chosen.get("to")
         end = parse_time(cluster, "until", until)
         if end is None or end > now:
-            until = typed_until = query.at
-        question = partial(ChangesQuery, position=self._position, all=query.all)
-        return (
-            page,
-            question(since=since, until=until, asked=None),
-            question(since=typed_since, until=typed_until, asked=query.asked),
+            until = query.at
+        return page, ChangesQuery(
+            position=self._position, all=query.all, since=since, until=until, asked=None
         )
 
     def _render(self, page: PageFrame, exact: ChangesQuery, answer: Changes) -> Response:
@@ -131,16 +119,7 @@ class _ChangesPage:
         if answer.progress is None:
             return ""
         after = self._query.after or None
-        return page.link_with_parameters({**self._typed, "after": after, "asked": answer.progress.asked})
-
-
-def _resolve_edge(page: PageFrame, cluster: Cluster, *names: str) -> str | None:
-    """Return one end of the period, from the form or the chart's zoom. Links get it as an exact time."""
-    for name in names:
-        if exact := resolve_time_field(cluster, name, page.chosen.get(name)):
-            page.chosen[name] = exact
-            return exact
-    return None
+        return page.link_with_parameters({"after": after, "asked": answer.progress.asked})
 
 
 def _marks_of(page: PageFrame, answer: Changes, until: str | None) -> Iterator[MarkedChange]:

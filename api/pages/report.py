@@ -14,7 +14,7 @@ from ganger.api.access import user_access_of
 from ganger.api.concurrency_limits import ConcurrencyLimit, concurrency_limits_of
 from ganger.api.errors import bad_value_error
 from ganger.api.pages.formatting import format_short_time, format_url_time
-from ganger.api.pages.frame import At, PageFrame, PageRoute, resolve_time_field
+from ganger.api.pages.frame import At, PageFrame, PageRoute
 from ganger.api.pages.gantt import longest_waits_chart
 from ganger.api.pages.key_figures import KeyFigure
 from ganger.api.pages.links import ROOT
@@ -49,7 +49,6 @@ from ganger.report.totals import (
     check_grouping,
     grouping_label_key,
 )
-from ganger.worker.cluster import Cluster
 
 _PRESETS: Final = {"hour": 1, "24 hours": 24, "7 days": 7 * 24, "30 days": 30 * 24}
 
@@ -94,10 +93,7 @@ def report(request: Request, served: ExistingCluster, query: Annotated[_Query, Q
     cluster, access = served.cluster, user_access_of(request)
     with state_as_of(cluster, query.at) as (state, now):
         page = PageFrame(request, cluster, query.at, state, now)
-    since, until = (
-        _parse_time_field(cluster, "since", query.since),
-        _parse_time_field(cluster, "until", query.until),
-    )
+    since, until = parse_time(cluster, "since", query.since), parse_time(cluster, "until", query.until)
     if until is None and query.at and (since is None or since < now):
         until = now
     url_parameters = {
@@ -135,7 +131,7 @@ def report(request: Request, served: ExistingCluster, query: Annotated[_Query, Q
         "report.html",
         title="Report",
         presets=list(
-            _time_range_presets(projection.begin, min(now, projection.end), now if is_live else None)
+            _time_range_presets(projection.begin, min(now, projection.end), now if is_live else None, since)
         ),
         summary=summary_sentences(totals)
         if begin < end or totals.groups
@@ -156,20 +152,18 @@ def report(request: Request, served: ExistingCluster, query: Annotated[_Query, Q
     )
 
 
-def _parse_time_field(cluster: Cluster, field: str, text: str | None) -> int | None:
-    """Parse the time in a field of the form, which can also be a text such as `yesterday 14:30`."""
-    return parse_time(cluster, field, resolve_time_field(cluster, field, text))
+def _time_range_presets(
+    begin: int, end: int, now: int | None, since: int | None
+) -> Iterator[tuple[str, str, bool]]:
+    """Yield the label and `since` parameter of each range such as `last 7 days`, and whether it is shown.
 
-
-def _time_range_presets(begin: int, end: int, now: int | None) -> Iterator[tuple[str, str]]:
-    """Yield the label and `since` parameter of each preset time range, such as `last 7 days`.
-
-    A range that ends now is relative (`-168h`), so that its link stays valid.
+    A range that ends now is an age (`-168h`), so that it counts from the click. The page is a little later.
     """
-    yield "all", ""
+    yield "all", "", since is None
     for name, hours in _PRESETS.items():
         if (span := hours * 3_600 * SECOND) < end - begin:
-            yield f"last {name}", f"-{hours}h" if end == now else rfc3339(end - span)
+            is_shown = since is not None and abs(end - span - since) < 60 * SECOND
+            yield f"last {name}", f"-{hours}h" if end == now else rfc3339(end - span), is_shown
 
 
 def _headline_report_figures(totals: Report) -> Iterator[KeyFigure]:

@@ -107,6 +107,7 @@ def what_if(
     with state_as_of(served.cluster, at) as (state, now):
         page = PageFrame(request, served.cluster, at, state, now)
     page.add_unredacted_values(change=change)
+    page.carry_parameters_into_links("change")
     question = HelpQuestion(found, key, None if at is None else page.moment)
     explanation = why(served.cluster, found, key, position=None if at is None else page.position, level=0)
 
@@ -121,7 +122,6 @@ def what_if(
         "whatif.html",
         title=f"What if: {explanation.object.title}",
         about=f"{found.name}/{key}",
-        here=page.now.to(f"{object_path(found, key)}/whatif", change=change),
         later=LATER_MARKER,
     )
     return stream_page_parts(answer, partial(page.render_slow_part, "comparison.html", comparison_values))

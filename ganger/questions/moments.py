@@ -38,6 +38,7 @@ _END_OF_LEAP_YEAR = datetime(2000, 12, 31, tzinfo=UTC)
 
 def normalize_moment(text: str) -> str:
     """Check the form of a moment, and write an age as stores and servers accept it. Raises ValueError."""
+    text = text.strip()
     if (seconds := parse_seconds_ago(text)) is not None:
         return f"{seconds}s"
     try:

@@ -39,6 +39,13 @@ NOW = datetime(2026, 12, 17, 13, 20, tzinfo=UTC)
         pytest.param("UTC", "18 Dec", "2025-12-18T00:00:00+00:00", id="a day that is still to come"),
         pytest.param("UTC", "March 3, 2024 at 9:00", "2024-03-03T09:00:00+00:00", id="the month first"),
         pytest.param("Asia/Tokyo", "1 May 2026 06:43:10 UTC", "2026-05-01T06:43:10+00:00", id="in UTC"),
+        pytest.param("UTC", " Now ", "2026-12-17T13:20:00+00:00", id="now"),
+        pytest.param("UTC", "Tuesday 10:00", "2026-12-15T10:00:00+00:00", id="a weekday"),
+        pytest.param("UTC", "Fri, 10:00", "2026-12-11T10:00:00+00:00", id="a short weekday"),
+        pytest.param("UTC", "thursday", "2026-12-17T00:00:00+00:00", id="today's weekday"),
+        pytest.param("UTC", "Thursday at 14:00", "2026-12-10T14:00:00+00:00", id="later on today's weekday"),
+        pytest.param("UTC", "last Thursday 9:00", "2026-12-10T09:00:00+00:00", id="last week's"),
+        pytest.param("Pacific/Auckland", "Friday 01:00", "2026-12-17T12:00:00+00:00", id="Friday there"),
         pytest.param("UTC", "2 hours ago", "2026-12-17T11:20:00+00:00", id="hours ago"),
         pytest.param("UTC", "a week ago", "2026-12-10T13:20:00+00:00", id="a week ago"),
         pytest.param("UTC", "5m ago", "2026-12-17T13:15:00+00:00", id="a short unit"),
@@ -71,6 +78,17 @@ def test_time_option_rejects_impossible_and_unknown_times(text: str, told: str) 
         MomentParam().convert(text, None, None)
 
 
+@pytest.mark.parametrize(
+    ("written", "exact"),
+    [(" 20 ", "20"), (" 20m ", "20m"), (" 2026-03-02T10:15:00Z\n", "2026-03-02T10:15:00Z"), ("now", "0s")],
+)
+def test_at_takes_now_and_spaces_around_a_moment(ganger: Ganger, written: str, exact: str) -> None:
+    found, expected = (
+        ganger("queue", "-o", "json", "--at", each, "-f", INCIDENT) for each in (written, exact)
+    )
+    assert (found.code, found.out) == (0, expected.out)
+
+
 @pytest.mark.parametrize("zone", ["Europe/Berlin"], indirect=True)
 def test_at_with_a_local_time_prints_the_assumed_time_zone(
     ganger: Ganger, memory_cluster: MemoryCluster, zone: None
@@ -91,6 +109,7 @@ def test_a_local_time_in_the_future_is_refused(ganger: Ganger, memory_cluster: M
 SAME_MOMENTS = {
     "19:15": "2026-03-02T10:15:00Z",
     "today 19:15": "2026-03-02T10:15:00Z",
+    "Monday 19:15": "2026-03-02T10:15:00Z",
     "2 Mar 10:15 UTC": "2026-03-02T10:15:00Z",
     "20 minutes ago": "20m",
 }

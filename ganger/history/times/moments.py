@@ -78,14 +78,6 @@ def as_start_of_period(cluster: Cluster, text: str | None, moment: Moment | None
     return Moment(cluster.log.position_at(moment.now - 1), moment.now)
 
 
-def is_position_time_or_age(text: str) -> bool:
-    try:
-        parse_rfc3339(text)
-    except ValueError:
-        return text.isdecimal() or AGE.fullmatch(text) is not None
-    return True
-
-
 def is_relative_time(text: str) -> bool:
     """Return True if a valid moment depends on when it is read, as an age does."""
     try:
@@ -155,6 +147,7 @@ def _time_at_position(cluster: Cluster, position: int) -> int:
 
 
 def _parse_age_or_time(cluster: Cluster, text: str) -> int:
+    text = text.strip()
     seconds = parse_seconds_ago(text)
     age = AGE.fullmatch(text if seconds is None else f"{seconds}s")
     if age is not None:

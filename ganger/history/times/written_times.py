@@ -1,4 +1,4 @@
-"""Times as people write them: `02:00`, `yesterday 14:30`, `14 Jan 06:43`, `2026-12-17`, `2 hours ago`.
+"""Times as people write them: `02:00`, `Tuesday 14:30`, `14 Jan 06:43`, `2026-12-17`, `2 hours ago`, `now`.
 
 Every command imports this module when it starts, so it must load little.
 """
@@ -13,7 +13,11 @@ _MONTHS: Final = (
     "january february march april may june july august september october november december".split()
 )
 _MONTH = "|".join(f"{name}|{name[:3]}" for name in _MONTHS)
-_DAY = rf"today|yesterday|\d{{4}}-\d\d-\d\d|(?:\d\d? (?:{_MONTH})|(?:{_MONTH}) \d\d?)(?: \d{{4}})?"
+_WEEKDAYS: Final = "monday tuesday wednesday thursday friday saturday sunday".split()
+_SHORT_WEEKDAYS: Final = [name[:3] for name in _WEEKDAYS]
+_WEEKDAY = "|".join(rf"(?:last )?{name}|{name[:3]}(?= \d)" for name in _WEEKDAYS)
+"""The short form needs a time, since `mon` or `sun` alone is more likely a name."""
+_DAY = rf"today|yesterday|{_WEEKDAY}|\d{{4}}-\d\d-\d\d|(?:\d\d? (?:{_MONTH})|(?:{_MONTH}) \d\d?)(?: \d{{4}})?"
 _TIME = r"(?P<hour>\d\d?):(?P<minute>\d\d)(?::(?P<second>\d\d))?"
 _DAY_AND_TIME = re.compile(rf"(?:(?P<day>{_DAY})(?:(?: at |[ t])(?=\d)|$))?(?:{_TIME}(?P<utc> utc)?)?")
 _AGO = re.compile(
@@ -30,8 +34,8 @@ def parse_human_time(
 ) -> datetime | None:
     """Parse a time such as `yesterday 14:30` in `zone` (default: local); None for other formats.
 
-    A time without a date means its most recent occurrence. So does a date without a year, up to `last_day`
-    (default: today). Raises ValueError for an impossible date or time.
+    A time without a date means its most recent occurrence. So does a weekday, and a date without a year, up
+    to `last_day` (default: today). Raises ValueError for an impossible date or time.
     """
     if (seconds := parse_seconds_ago(text)) is not None:
         return now.replace(microsecond=0) - timedelta(seconds=seconds)
@@ -47,12 +51,22 @@ def parse_human_time(
 
 
 def parse_seconds_ago(text: str) -> int | None:
-    """Parse an age in words, such as `2 hours ago`; None for other formats."""
+    """Parse an age in words, such as `2 hours ago` or `now`; None for other formats."""
+    if is_now(text):
+        return 0
     ago = _AGO.fullmatch(_normalize(text))
     if ago is None:
         return None
     count = int(ago["count"]) if ago["count"].isdecimal() else 1
     return count * SECONDS_BY_UNIT[ago["unit"][0]]
+
+
+def is_now(text: str) -> bool:
+    return _normalize(text) == "now"
+
+
+def is_age_or_written_time(text: str) -> bool:
+    return bool(AGE.fullmatch(text)) or parse_seconds_ago(text) is not None or is_day_or_clock_time(text)
 
 
 def is_day_or_clock_time(text: str) -> bool:
@@ -74,10 +88,13 @@ def _resolve_day_and_time(
 ) -> datetime:
     today = now.astimezone(zone).date()
     at = time(int(parts["hour"] or 0), int(parts["minute"] or 0), int(parts["second"] or 0), tzinfo=zone)
-    if parts["day"] is None:
-        meant = _combine_day_and_time(today, at)
-        return meant if meant <= now else _combine_day_and_time(today - timedelta(days=1), at)
-    return _combine_day_and_time(_parse_day(parts["day"], today, last_day or today), at)
+    day = _parse_day(parts["day"] or "today", today, last_day or today)
+    meant = _combine_day_and_time(day, at)
+    if meant > now and parts["day"] is None:
+        return _combine_day_and_time(day - timedelta(days=1), at)
+    if meant > now and parts["day"][:3] in _SHORT_WEEKDAYS:
+        return _combine_day_and_time(day - timedelta(weeks=1), at)
+    return meant
 
 
 def _combine_day_and_time(day: date, at: time) -> datetime:
@@ -92,6 +109,10 @@ def _parse_day(text: str, today: date, last_day: date) -> date:
             return today
         case ["yesterday"]:
             return today - timedelta(days=1)
+        case ["last", weekday]:
+            return _parse_day(weekday, today - timedelta(days=1), last_day)
+        case [weekday] if weekday.isalpha():
+            return today - timedelta(days=(today.weekday() - _SHORT_WEEKDAYS.index(weekday[:3])) % 7)
         case [first, second, *year]:
             day, name = (int(first), second) if first.isdecimal() else (int(second), first)
             month = next(number for number, each in enumerate(_MONTHS, 1) if each.startswith(name))

@@ -43,8 +43,8 @@ def _redirect_of(api: Api, path: str, **query: str) -> str:
 
 
 def _search_page(api: Api, text: str) -> Page:
-    reply = api.client.get("/ui/find", params={"object": text}, follow_redirects=False)
-    assert reply.status_code == 200
+    reply = api.client.get("/ui/find", params={"object": text})
+    assert (reply.status_code, reply.url.path) == (200, "/ui/find")
     return Page(reply.text)
 
 

@@ -44,8 +44,9 @@ NAMES = sorted(path.stem for path in INCIDENTS.glob("*.jsonl"))
 
 
 def _page(api: Api, path: str, code: int = 200) -> Page:
-    reply = api.client.get(path, follow_redirects=False)
+    reply = api.client.get(path)
     assert reply.status_code == code, (path, reply.text)
+    assert all(each.url.path == reply.url.path for each in reply.history), "only a time is made exact"
     assert reply.headers["content-type"] == "text/html; charset=utf-8"
     assert "script-src 'self';" in reply.headers["content-security-policy"]
     assert "default-src 'none'" in reply.headers["content-security-policy"]
@@ -134,14 +135,16 @@ def test_links_carry_the_at_parameter_from_page_to_page(api: Api) -> None:
 @pytest.mark.parametrize("at", ["", "?at=12", "?at=-1s"])
 def test_links_and_forms_of_a_page_stay_within_its_cluster(api: Api, at: str) -> None:
     root = _import_incident(api, "part-too-big")
-    pages = {each.partition("?")[0]: page for each, page in _crawl(api, f"{root}{at}").items()}
+    start = api.client.get(f"{root}{at}").url.raw_path.decode()
+    pages = {each.partition("?")[0]: page for each, page in _crawl(api, start).items()}
     pages["an error"] = _page(api, f"{root}/services{at}", 404)
     for path, page in pages.items():
         assert page.forms
         assert [
             to for to in page.links + page.forms if not to.startswith(f"{root}/".removesuffix("ui/"))
         ] == []
-        assert not at or path == "an error" or path in page.links, "the same page, now"
+        present = [urlsplit(to).path for to in page.links if "at" not in parse_qs(urlsplit(to).query)]
+        assert not at or path == "an error" or path in present, "the same page, now"
 
 
 @pytest.fixture

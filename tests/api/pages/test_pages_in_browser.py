@@ -54,6 +54,7 @@ PAGES = [
     f"/clusters/{CHANGED}/ui/log/30",
     f"/clusters/{TREE}/ui/log",
     f"/clusters/{CHANGED}/ui/log?before=20",
+    f"/clusters/{GANG}/ui/namespaces/research/podgroups/llama-pretrain?at=1&from=2026-03-02T08:00:00Z",
 ]
 WAITING = PAGES[5]
 WITH_COMMANDS = f"/clusters/{CHANGED}/ui/namespaces/lab/podgroups/nightly"

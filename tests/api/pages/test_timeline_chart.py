@@ -3,7 +3,7 @@
 import re
 from html import unescape
 from typing import NamedTuple
-from urllib.parse import parse_qs, urlsplit
+from urllib.parse import parse_qs, urlencode, urlsplit
 
 import pytest
 
@@ -138,8 +138,9 @@ def test_the_window_and_the_resource_stay_when_the_moment_changes(waited: Api) -
 
     assert "memory in use" in columns[0].text
     assert len(attempts) == 1
-    assert all("level=2&from=-20s&to=-0s&resource=memory" in each.to for each in columns + attempts)
-    assert '<input type="hidden" name="from" value="-20s">' in _text(waited, path)
+    window = urlencode({"from": "2026-01-01T00:00:40Z", "to": "2026-01-01T00:01:00Z"})
+    assert all(f"level=2&{window}&resource=memory" in each.to for each in columns + attempts)
+    assert '<input type="hidden" name="from" value="2026-01-01T00:00:40Z">' in _text(waited, path)
 
 
 @pytest.mark.slow(one_in=4)
@@ -166,8 +167,7 @@ def test_chart_of_a_log_that_ended_long_ago_still_shows_each_change(api: Api, pa
 @pytest.mark.parametrize(
     ("query", "said"),
     [
-        ("from=soon", 'from: Invalid value: "soon"'),
-        ("from=-1s&to=-9s", "must not be before from, -1s"),
+        ("from=-1s&to=-9s", "must not be before from, 2026-01-01T00:00:59Z"),
         ("resource=tpu", "no node has tpu"),
         ("to=0001-01-01T00:00:00Z", "a time after the period of the chart"),
         ("from=9999-01-01T00:00:00Z&at=1", "a time before the period of the chart"),

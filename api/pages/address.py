@@ -1,0 +1,49 @@
+"""The times in the address of a page. Each is made exact, so that a shared link shows the same tomorrow."""
+
+from typing import Final
+
+from fastapi import Request
+from fastapi.responses import RedirectResponse, Response
+from starlette.concurrency import run_in_threadpool
+
+from ganger.api.errors import bad_value_error
+from ganger.api.pages.formatting import format_url_time
+from ganger.api.pages.links import link_to_requested_page
+from ganger.api.served_cluster import get_existing_cluster
+from ganger.history.selection import parse_time_field
+from ganger.history.times.moments import is_relative_time
+from ganger.history.times.written_times import is_age_or_written_time, is_now
+from ganger.worker.cluster import Cluster
+
+TIME_PARAMETERS: Final = ("at", "since", "from", "until", "to")
+
+_FORMS: Final = (
+    "a time (14:30, Tuesday 10:00, 14 Jan 06:43, 2026-01-14T06:43:00Z), an age (2h), a position (120) or now"
+)
+
+
+async def redirect_to_exact_times(request: Request) -> Response | None:
+    """Redirect an address with a time such as `since=3d`; None if all its times are exact.
+
+    So a page only gets positions and RFC 3339 times. Raises BadRequest for a text that is no time.
+    """
+    query = dict(request.query_params)
+    typed = {name: text for name in TIME_PARAMETERS if (text := query.get(name)) and is_relative_time(text)}
+    if not typed:
+        return None
+    cluster = (await get_existing_cluster(request)).cluster
+    for name, text in typed.items():
+        query[name] = await run_in_threadpool(exact_time, cluster, name, text)
+    return RedirectResponse(link_to_requested_page(request, query))
+
+
+def exact_time(cluster: Cluster, field: str, typed: str) -> str:
+    """Return a position or an RFC 3339 time; empty for the present as a page's moment. Raises BadRequest."""
+    text = typed.strip()
+    if not text or (field == "at" and is_now(text)):
+        return ""
+    if not is_relative_time(text):
+        return text
+    if not is_age_or_written_time(text):
+        raise bad_value_error(field, text, f"must be {_FORMS}")
+    return format_url_time(parse_time_field(cluster, field, text))
