@@ -94,8 +94,7 @@ def report(request: Request, served: ExistingCluster, query: Annotated[_Query, Q
     with state_as_of(cluster, query.at) as (state, now):
         page = PageFrame(request, cluster, query.at, state, now)
     since, until = parse_time(cluster, "since", query.since), parse_time(cluster, "until", query.until)
-    if until is None and query.at and (since is None or since < now):
-        until = now
+    at = now if query.at else None
     url_parameters = {
         name: value for name in ("since", "until", "by") if (value := request.query_params.get(name))
     }
@@ -113,6 +112,7 @@ def report(request: Request, served: ExistingCluster, query: Annotated[_Query, Q
             until,
             make_timeout_check(page.time_budget_s(served.pages)),
             now=None if query.at else now,
+            at=at,
         )
     except ProjectionStopped:
         return page.render("unfinished.html", title="Report")
@@ -124,6 +124,7 @@ def report(request: Request, served: ExistingCluster, query: Annotated[_Query, Q
     json_parameters = {
         "since": None if since is None else format_url_time(since),
         "until": None if until is None else format_url_time(until),
+        "at": None if at is None else format_url_time(at),
         "namespace": query.namespace,
     }
     is_live = not query.at and cluster.clock.now() - now < OVERDUE_US  # an age counts from the clock
@@ -133,6 +134,7 @@ def report(request: Request, served: ExistingCluster, query: Annotated[_Query, Q
         presets=list(
             _time_range_presets(projection.begin, min(now, projection.end), now if is_live else None, since)
         ),
+        period=(totals.since, totals.until) if begin < end else None,
         summary=summary_sentences(totals)
         if begin < end or totals.groups
         else ["There is nothing to report."],

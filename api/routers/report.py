@@ -13,7 +13,7 @@ from ganger.api.routers.why import NamespaceFilter
 from ganger.api.schemas import openapi_responses
 from ganger.api.served_cluster import ExistingCluster
 from ganger.api.tenants.answers import show_own_names
-from ganger.api.url_parameters import parse_time
+from ganger.api.url_parameters import At, parse_optional_moment, parse_time
 from ganger.history.times.moments import MOMENT_FORMS
 from ganger.report.projection import build_projection
 from ganger.report.report import build_report
@@ -39,6 +39,7 @@ def report(
         GroupBy, Query(description=f"the property to group the jobs by: {ALL_GROUPINGS}")
     ] = "namespace",
     namespace: NamespaceFilter = None,
+    at: At = None,
 ) -> Response:
     """Which jobs used the GPUs in a period, how long jobs waited, and how many GPUs were idle."""
     return json_reply(visible_report(request, served.cluster, since, until, by, namespace))
@@ -58,7 +59,8 @@ def visible_report(
     first, last = parse_time(cluster, "since", since), parse_time(cluster, "until", until)
     # The route's rule has checked that one.
     is_shown = access.can_see_namespace if namespace is None else namespace.__eq__
-    projection = build_projection(cluster, first, last)
+    then = parse_optional_moment(cluster, "at", at)
+    projection = build_projection(cluster, first, last, at=None if then is None else then.now)
     found = build_report(projection, since=first, until=last, by=by, is_shown=is_shown)
     show_own_names(request, (job for job in projection.jobs if is_shown(job.namespace)))
     if namespace is None and not access.sees_all:

@@ -33,6 +33,7 @@ from ganger.report.cache_fold import (
     report_cache_of,
 )
 from ganger.report.finished_jobs import JobSums, ReadBlock, RoundTimeSums
+from ganger.report.past_rows import job_as_of
 from ganger.report.rows import CapacityStep, GpuPeriod, JobRow, Projection
 from ganger.report.tracker import JobTracker
 from ganger.store.errors import DamagedEvent, StoreError
@@ -87,12 +88,14 @@ def build_projection(
     stop: Callable[[], bool] = lambda: False,
     pick: PickJobs = lambda blocks, read: chain.from_iterable(map(read, blocks)),
     now: int | None = None,
+    at: int | None = None,
 ) -> Projection:
     """Build a report's job and capacity rows, with at least the jobs active in a window (microseconds).
 
     The cache is brought up to date if the store can be written. Notes name no namespace and no job.
     Raises ProjectionStopped if `stop` returns True before it has all rows. `now` is the `present_time`, if
     the request has read it already. An unreadable span of the log is left out, and a note names it.
+    With `at`, the rows are as they were at that time.
     """
     cluster.refresh()  # its State must know the Nodes that another writer has recorded
     log, is_in_memory, observed = cluster.log, isinstance(cluster, ListedCluster), cluster.state.observed
@@ -112,7 +115,11 @@ def build_projection(
         now = log.head().at
     end = default_period_end(cluster, now)
     notes = []
-    if until is None or until > end:
+    is_past = at is not None and at < end
+    if at is not None and is_past:
+        begin, end = min(begin, at), at
+        jobs = [job_as_of(job, at) for job in jobs if job.created <= at]
+    elif until is None or until > end:
         if end == recorder_stop_time(cluster):
             notes.append(f"Nothing has been recorded since {rfc3339(end)}, so the report ends there.")
         elif end < now and any(job.ended is None for job in jobs):
@@ -143,6 +150,7 @@ def build_projection(
         is_snapshot=is_list,
         has_lost_pods=lost_pods,
         has_skipped_damage=bool(skipped_events()),
+        is_past=is_past,
     )
 
 

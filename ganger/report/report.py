@@ -299,7 +299,8 @@ def _window_coverage_notes(
 ) -> Iterator[str]:
     """Yield notes on parts of the report's time range that the log misses, and on jobs older than the log."""
     begin, end = projection.begin, projection.end
-    covered = f"The source covers only the time from {rfc3339(begin)} to {rfc3339(end)}"
+    source = "This view of the past" if projection.is_past else "The source"
+    covered = f"{source} covers only the time from {rfc3339(begin)} to {rfc3339(end)}"
     if since is not None and since == until:
         yield "The window is empty, because it ends when it begins."
     elif (since is not None and since >= end) or (until is not None and until <= begin):

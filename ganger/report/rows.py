@@ -198,6 +198,8 @@ class Projection(NamedTuple):
     is_snapshot: bool = False
     has_lost_pods: bool = False
     has_skipped_damage: bool = False
+    is_past: bool = False
+    """Whether it leaves out what the log has after `end`."""
 
 
 def capacity_steps_with_periods(steps: Sequence[CapacityStep]) -> Iterator[tuple[CapacityStep, GpuPeriod]]:
