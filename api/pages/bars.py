@@ -1,12 +1,13 @@
 """Jobs on a time axis: a row for each, with bars for the times in which it waited and ran."""
 
 from collections.abc import Iterable, Sequence
+from datetime import datetime
 from typing import Final, Literal, NamedTuple
 
 from ganger.api.pages.formatting import format_short_time
 from ganger.api.pages.time_axis import Tick, time_ticks
 from ganger.domain.kube.ages import format_duration
-from ganger.domain.kube.times import rfc3339
+from ganger.domain.kube.times import format_day, rfc3339
 
 _MIN_BAR_WIDTH: Final = 0.4
 """The width in percent of a bar that would be too thin to see."""
@@ -60,6 +61,12 @@ class BarChart(NamedTuple):
     @property
     def ticks(self) -> Sequence[Tick]:
         return time_ticks(self.begin, self.end)
+
+    @property
+    def day(self) -> str:
+        """The day on which the axis begins; empty if its first label is a date."""
+        has_clock = any(":" in each.label for each in self.ticks[:1])
+        return format_day(datetime.fromisoformat(rfc3339(self.begin))) if has_clock else ""
 
     def percent(self, time: int) -> float:
         """Return the place of `time` on the axis, clamped to 0 to 100."""

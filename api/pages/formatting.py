@@ -3,13 +3,14 @@
 import re
 from collections.abc import Callable, Iterable
 from datetime import UTC, datetime
+from functools import partial
 from typing import Final
 
 from markupsafe import Markup, escape
 
 from ganger.api.pages.controls import with_controls_for_flags
 from ganger.domain.kube.readable_amounts import readable_quantity
-from ganger.domain.kube.times import rfc3339_micro, strip_zero_micros
+from ganger.domain.kube.times import format_day, needs_year, rfc3339_micro, strip_zero_micros
 from ganger.history.timeline import GPU_CARDS
 
 CARDS: Final = "gpu-cards"
@@ -25,13 +26,17 @@ _GPU: Final = "nvidia.com/gpu"
 _GPUS = re.compile(rf"\b(\d+) {re.escape(_GPU)}(?![\w-]|\.\w)")
 
 
-def format_short_time(moment: str, *, seconds: bool = False, year: bool = False) -> str:
-    """An RFC 3339 time as `14 Jan 06:43`. A text that is no time stays as it is."""
+def format_short_time(moment: str, *, seconds: bool = False, year: bool = False, today: str = "") -> str:
+    """An RFC 3339 time as `14 Jan 06:43`, with its year if that is asked for, or if `today` is far from it.
+
+    A text that is no time stays as it is.
+    """
     try:
         time = datetime.fromisoformat(moment).astimezone(UTC)
     except ValueError:  # the messages of other schedulers can have anything
         return moment
-    return f"{time.day} {time:%b{' %Y' if year else ''} %H:%M{':%S' if seconds else ''}}"
+    year = year or needs_year(time, datetime.fromisoformat(today) if today else time)
+    return f"{format_day(time, year=year)} {time:%H:%M{':%S' if seconds else ''}}"
 
 
 def format_url_time(at: int) -> str:
@@ -39,17 +44,18 @@ def format_url_time(at: int) -> str:
     return strip_zero_micros(rfc3339_micro(at))
 
 
-def html_time_element(moment: str, *, seconds: bool = False, year: bool = False) -> Markup:
+def html_time_element(moment: str, *, seconds: bool = False, year: bool = False, today: str = "") -> Markup:
     """Return a `<time>` element with the short time, and the exact one as tooltip; empty for no time."""
     if not moment:
         return Markup()
-    shown = format_short_time(moment, seconds=seconds, year=year)
+    shown = format_short_time(moment, seconds=seconds, year=year, today=today)
     return Markup('<time datetime="{0}" title="{0}">{1}</time>').format(strip_zero_micros(moment), shown)
 
 
-def wrap_times_in_html(text: str) -> Markup:
+def wrap_times_in_html(text: str, today: str = "") -> Markup:
     """Escape `text` as HTML, and wrap each RFC 3339 time in a `<time>` element."""
-    return Markup(_TIME.sub(lambda found: html_time_element(found[0], seconds=True), str(escape(text))))
+    wrap = partial(html_time_element, seconds=True, today=today)
+    return Markup(_TIME.sub(lambda found: wrap(found[0]), str(escape(text))))
 
 
 def sentence_html(text: str, words_html: Callable[[str], Markup] = wrap_times_in_html) -> Markup:

@@ -168,6 +168,7 @@ class PageFrame:
             self._values["unread"] = summarize_missing_rights(state.observed.lacks, scope_of(state))
         is_over = at is None and default_period_end(cluster, now) < now
         self._values["ended"] = rfc3339(state.at) if is_over else None
+        self.names.today = self._values["today"] = rfc3339(state.at if is_over else now)
 
     def may_read_events(self) -> bool:
         """Return True if the user may follow a link to an event. It can block."""
@@ -303,6 +304,8 @@ class ObjectLinker:
     links: Links
     queues: frozenset[str]
     own: str = ""
+    today: str = ""
+    """A time that is far from this one is shown with its year."""
 
     def title(self, subject: str) -> str:
         """Return a title such as `Workload ml/job-train-5f2c1`."""
@@ -340,7 +343,7 @@ class ObjectLinker:
 
         def with_links(words: str) -> Markup:
             return Markup().join(
-                link.format(targets[each], each) if index % 2 else wrap_times_in_html(each)
+                link.format(targets[each], each) if index % 2 else wrap_times_in_html(each, self.today)
                 for index, each in enumerate(split_at_mentions(words, targets))
             )
 

@@ -3,6 +3,7 @@
 import math
 from collections.abc import Iterator
 from functools import partial
+from operator import attrgetter
 from typing import Annotated
 
 from fastapi import APIRouter, Path, Query, Request
@@ -20,6 +21,7 @@ from ganger.api.served_cluster import ExistingCluster, ServedCluster
 from ganger.api.shared_searches import SharedSearches
 from ganger.api.url_parameters import MAX_INT64, parse_time, state_as_of
 from ganger.changes.items import Changes
+from ganger.changes.wording import in_listed_order
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.history.timeline import TimeWindow
 
@@ -123,6 +125,6 @@ class _ChangesPage:
 
 
 def _marks_of(page: PageFrame, answer: Changes, until: str | None) -> Iterator[MarkedChange]:
-    for each in answer.operations:
+    for each in sorted(in_listed_order(answer.operations), key=attrgetter("since")):
         link = page.now.to(f"/changes/{each.position}", at=until) if each.position else "#operations"
         yield MarkedChange(max(each.since, answer.since.time), each.summary, link, is_harmful=bool(each.hurt))

@@ -58,6 +58,17 @@ def _subject_title(context: Context, subject: str) -> str:
 
 
 @pass_context
+def _time_element(context: Context, moment: str, *, seconds: bool = False, year: bool = False) -> Markup:
+    return formatting.html_time_element(moment, seconds=seconds, year=year, today=context.get("today", ""))
+
+
+@pass_context
+def _sentence_html(context: Context, text: str) -> Markup:
+    wrap_times = partial(formatting.wrap_times_in_html, today=context.get("today", ""))
+    return formatting.sentence_html(text, wrap_times)
+
+
+@pass_context
 def _link_positions(context: Context, sentence: str, lists: Sequence[Sequence[int]]) -> Markup:
     """Link the `lists` of positions that a sentence names to their events, if the user may read the log."""
     if not (context["may_read_events"] and any(lists)):
@@ -112,7 +123,7 @@ _environment.filters |= {
     "stages": build_stage_row,
     "subject": _subject_title,
     "page": paginate,
-    "time": formatting.html_time_element,
+    "time": _time_element,
     "counted": count_noun,
     "indented_json": partial(json.dumps, indent=2, ensure_ascii=False),
     "duration": format_duration,
@@ -128,7 +139,7 @@ _environment.filters |= {
     "tried_when": describe_retry_triggers,
     "waiting": describe_wait_time_and_attempts,
     "what_happened": _event_summary_text,
-    "whole_times": formatting.sentence_html,
+    "whole_times": _sentence_html,
     "yaml": partial(format_json_or_yaml, output="yaml"),
 }
 

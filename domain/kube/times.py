@@ -109,3 +109,13 @@ def format_go_duration(microseconds: int) -> str:
         count, left = divmod(left, _NANOS[unit])
         text += f"{count}{unit}" if count else ""
     return text or "0s"
+
+
+def format_day(moment: datetime, *, year: bool = False) -> str:
+    """Return `14 Jan`, or `14 Jan 2026`."""
+    return f"{moment.day} {moment:%b}{f' {moment.year}' if year else ''}"
+
+
+def needs_year(moment: datetime, today: datetime) -> bool:
+    """Return whether a reader could take the day of `moment` for that of another year."""
+    return abs(today - moment) >= timedelta(days=364)

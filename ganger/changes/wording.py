@@ -15,6 +15,7 @@ from ganger.changes.items import (
     SearchProgress,
 )
 from ganger.domain.kube.phrase import Ref
+from ganger.domain.kube.times import format_day, needs_year
 from ganger.domain.kube.wording import by_count, count_noun, first_few, plural
 from ganger.why.answer.shown_changes import NOT_TESTED_MARK, change_lines
 
@@ -184,14 +185,16 @@ class ChangesWording:
     def __init__(self, answer: Changes, zone: tzinfo | None = UTC) -> None:
         self._answer = answer
         self._zone = zone
+        self._end = self._parse(answer.until.time)
 
     def period(self) -> str:
         """Return `1 Jan 18:00 to 2 Jan 07:30 UTC`, or for a short period `1 Jan 18:00:05 to 18:00:30 UTC`."""
-        since = self._parse(self._answer.since.time)
-        until = self._parse(self._answer.until.time)
+        since, until = self._parse(self._answer.since.time), self._end
         clock = "%H:%M:%S" if until - since < _SHORT_PERIOD else "%H:%M"
-        day = "" if since.date() == until.date() else f"{until.day} {until:%b} "
-        return f"{since.day} {since:%b} {since:{clock}} to {day}{until:{clock}} {until:%Z}"
+        year = needs_year(since, until)
+        first = f"{format_day(since, year=year)} {since:{clock}}{self._zone_of(since)}"
+        day = "" if since.date() == until.date() else f"{format_day(until, year=year)} "
+        return f"{first} to {day}{until:{clock}} {until:%Z}"
 
     def period_line(self) -> str:
         return f"Period: {self.period()}."
@@ -243,18 +246,24 @@ class ChangesWording:
         return "before the deadline" if self._answer.progress is None else "so far"
 
     def when(self, operation: ListedOperation) -> str:
-        """Return `21:02-21:20`, or only one time if the operation ended in the same minute."""
-        since = self._parse(operation.since)
-        until = self._parse(operation.until)
-        start = self.time(operation.since)
-        return start if _with_day(since) == _with_day(until) else f"{start}-{until:%H:%M}"
+        """Return `2 Mar 21:02-21:20`, or only one time if the operation ended in the same minute."""
+        first, last = self.time(operation.since), self.time(operation.until)
+        if first == last:
+            return first
+        since, until = self._parse(operation.since), self._parse(operation.until)
+        is_one_day = since.date() == until.date() and not (self._zone_of(since) or self._zone_of(until))
+        return f"{first}-{until:%H:%M}" if is_one_day else f"{first} to {last}"
 
     def time(self, time: str) -> str:
-        """Return `21:02`. The day is added, unless the time is in a period of at most one day."""
+        """Return `2 Mar 21:02`. The year and the zone are added where those of the period would mislead."""
         moment = self._parse(time)
-        oldest = min(moment, self._parse(self._answer.since.time))
-        is_unique = self._parse(self._answer.until.time) - oldest < timedelta(days=1, minutes=1)
-        return f"{moment:%H:%M}" if is_unique else _with_day(moment)
+        return (
+            f"{format_day(moment, year=needs_year(moment, self._end))} {moment:%H:%M}{self._zone_of(moment)}"
+        )
+
+    def _zone_of(self, moment: datetime) -> str:
+        """Return ` CEST` if the clocks were changed between `moment` and the end of the period."""
+        return "" if moment.utcoffset() == self._end.utcoffset() else f" {moment:%Z}"
 
     def what(self, operation: ListedOperation) -> str:
         mark = "" if operation.tested or operation.hurt else NOT_TESTED_MARK
@@ -346,7 +355,3 @@ class ChangesWording:
 
     def _parse(self, time: str) -> datetime:
         return datetime.fromisoformat(time).astimezone(self._zone)
-
-
-def _with_day(moment: datetime) -> str:
-    return f"{moment.day} {moment:%b %H:%M}"

@@ -148,7 +148,7 @@ def test_changes_has_one_answer_in_the_command_the_server_and_python(ganger, ser
 @pytest.mark.parametrize(
     ("words", "code", "text"),
     [
-        ("--since 14:00", 1, "30  14:00  mei"),
+        ("--since 14:00", 1, "30  2 Mar 14:00  mei"),
         ("30", 1, "kubectl label node n2"),
         ("--until 13:00", 0, "No harm found"),
         ("--since 18:00", 0, "Earlier changes"),

@@ -142,8 +142,8 @@ def changes_result_fields(
     operations = _select_operations(answer.operations, is_wanted)
     earlier = _select_operations(answer.earlier_operations, is_wanted)
     sentences = [words.headline(), words.period_line(), words.unexplained(), words.others()]
-    if answer.earlier_operations:
-        sentences.append(f"{EARLIER_HEADING}: {len(answer.earlier_operations)}.")
+    if count := len(in_listed_order(answer.earlier_operations)):
+        sentences.append(f"{EARLIER_HEADING}: {count}.")
     victims = [same for each in operations for same in group_by_cause(each)] if in_full else []
     return ChangesAnswer.fields_of(
         answer,

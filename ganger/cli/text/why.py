@@ -212,9 +212,8 @@ def _add_queue_and_wait_status(page: TextLines, explanation: Explanation, *, pas
             page.add_quote("", "", explanation.evicted.message)
         page.add_field_if_set("", explanation.evicted.because)
     if explanation.since is not None and explanation.verdict is not VerdictKind.DELETED:
-        scheduled = explanation.object.kind in ("Pod", "PodGroup", "CompositePodGroup")
         page.add_field_if_set(
-            "Since" if scheduled else "Created",
+            detail_lines.label_of_since(explanation),
             format_time_or_age(explanation, explanation.since, exact=exact),
         )
 

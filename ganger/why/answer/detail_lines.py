@@ -18,6 +18,7 @@ from ganger.interpreting.describing.figures import (
     ScoredNode,
     Shape,
     TreeNode,
+    VerdictKind,
 )
 from ganger.why.answer.explanation import Explanation
 
@@ -30,6 +31,12 @@ def describe_infeasibility(answer: Explanation) -> str:
     """Return the sentence on why no placement exists; empty without a proof."""
     until = " until the Pods in its way are gone" if answer.waits_for_victims else ""
     return f"no placement exists{until}: {answer.proof_by}" if answer.proof_by else ""
+
+
+def label_of_since(answer: Explanation) -> str:
+    """Return what the time `since` is: that of a deletion or a binding, or else that of the creation."""
+    is_scheduled = answer.object.kind in ("Pod", "PodGroup", "CompositePodGroup")
+    return "Since" if is_scheduled or answer.verdict is VerdictKind.DELETED else "Created"
 
 
 def fitting_members_clause(quorum: Quorum) -> str:

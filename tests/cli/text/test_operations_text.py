@@ -84,3 +84,30 @@ def test_incomplete_answer_claims_nothing_without_saying_so(operations):
     assert text.count("incomplete") == 1
     assert "No change explains" not in text
     assert "Not examined: A gap is open." in text
+
+
+@pytest.mark.parametrize(
+    ("zone", "since", "until", "expected"),
+    [
+        ("UTC0", "2026-03-02T23:50", "2026-03-03T00:20", "2 Mar 23:50 to 3 Mar 00:20"),
+        ("UTC0", "2026-03-03T06:10", "2026-03-03T06:10", "3 Mar 06:10"),
+        ("UTC0", "2025-03-03T06:10", "2025-03-03T06:20", "3 Mar 2025 06:10-06:20"),
+        ("CET-1CEST,M3.5.0,M10.5.0/3", "2025-10-26T00:30", "2025-10-26T00:30", "26 Oct 02:30 CEST"),
+        (
+            "CET-1CEST,M3.5.0,M10.5.0/3",
+            "2025-10-26T00:30",
+            "2025-10-26T01:30",
+            "26 Oct 02:30 CEST to 26 Oct 02:30",
+        ),
+    ],
+    indirect=["zone"],
+)
+def test_the_time_of_a_change_can_mean_only_one_moment(zone, since, until, expected):
+    change = replace(CORDON, since=f"{since}:00Z", until=f"{until}:00Z")
+    assert f"3410  {expected}  " in text_of(replace(NIGHT, operations=(change,)))
+
+
+@pytest.mark.usefixtures("zone")
+def test_a_period_of_a_year_names_the_year():
+    since = LogMoment(position=1, time="2025-03-03T06:00:00Z")
+    assert "Period: 3 Mar 2025 06:00 to 3 Mar 2026 07:00 UTC" in text_of(replace(NIGHT, since=since))
