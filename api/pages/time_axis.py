@@ -6,7 +6,7 @@ from itertools import chain, count
 from typing import Final, NamedTuple
 
 from ganger.domain.kube.ages import format_seconds
-from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.times import SECOND, format_day
 
 MAX_TICKS: Final = 7
 
@@ -25,12 +25,13 @@ class Tick(NamedTuple):
 
     percent: float
     label: str
+    is_midnight: bool = False
 
 
 def time_ticks(begin_us: int, end_us: int) -> list[Tick]:
     """Return up to `MAX_TICKS` axis marks at round times. Midnight is labelled with its date."""
     times, label = next(each for each in _tick_candidates(begin_us, end_us) if len(each[0]) <= MAX_TICKS)
-    return [Tick(axis_percent(time, begin_us, end_us), _format_tick_label(time, label)) for time in times]
+    return [_time_tick(time, label, axis_percent(time, begin_us, end_us)) for time in times]
 
 
 def duration_ticks(seconds: float) -> list[Tick]:
@@ -72,7 +73,7 @@ def _to_datetime(time: int) -> datetime:
     return _EPOCH + timedelta(microseconds=time)
 
 
-def _format_tick_label(time: int, label: str) -> str:
+def _time_tick(time: int, label: str, percent: float) -> Tick:
     date = _to_datetime(time)
     text = label.format(date)
-    return f"{date.day} {date:%b}" if text == "00:00" else text
+    return Tick(percent, format_day(date), is_midnight=True) if text == "00:00" else Tick(percent, text)

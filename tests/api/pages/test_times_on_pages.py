@@ -101,3 +101,15 @@ def test_the_chart_of_the_longest_waits_names_its_day(api):
     apply(api, node("n1", gpu=8), pod("first", gpu=8), then_hours=1)
     apply(api, pod("second", gpu=8), then_hours=2)
     assert "02:00 02:30 03:00 1 Jan" in text_of(api, "/ui/report").partition("The longest waits")[2]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("since", ["2026-01-01T00:00:00Z", "2026-01-01T11:00:00Z"])
+def test_an_axis_on_a_phone_keeps_its_dates(api, chromium, since):
+    apply(api, node("n1", gpu=8), then_hours=60)
+    apply(api, CORDONED, then_hours=0)
+    with chromium.new_context(viewport={"width": 390, "height": 844}) as context:
+        page = context.new_page()
+        page.set_content(html_of(api, f"/ui/report?since={since}"))
+        page.add_style_tag(content=html_of(api, "/ui/style.css"))
+        assert page.locator(".axis text:visible").all_text_contents()[-2:] == ["2 Jan", "3 Jan"]
