@@ -5,7 +5,7 @@ from typing import cast
 from fastapi import APIRouter, Request
 from fastapi.responses import Response
 
-from ganger.api.pages.frame import QuestionPageRoute
+from ganger.api.pages.frame import At, QuestionPageRoute
 from ganger.api.pages.links import ROOT
 from ganger.api.routers.report import Edge, visible_report
 from ganger.api.routers.why import NamespaceFilter
@@ -25,8 +25,9 @@ def report_file(
     until: Edge = None,
     by: GroupBy = "namespace",
     namespace: NamespaceFilter = None,
+    at: At = None,
 ) -> Response:
-    report = visible_report(request, served.cluster, since, until, by, namespace)
+    report = visible_report(request, served.cluster, since, until, by, namespace, at)
     shown = cast(Report, redact_page_values(request, {"report": report})["report"])
     return Response(
         report_csv(shown, by) + "\n",

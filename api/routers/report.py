@@ -42,7 +42,7 @@ def report(
     at: At = None,
 ) -> Response:
     """Which jobs used the GPUs in a period, how long jobs waited, and how many GPUs were idle."""
-    return json_reply(visible_report(request, served.cluster, since, until, by, namespace))
+    return json_reply(visible_report(request, served.cluster, since, until, by, namespace, at))
 
 
 def visible_report(
@@ -52,6 +52,7 @@ def visible_report(
     until: str | None,
     by: GroupBy,
     namespace: str | None,
+    at: str | None,
 ) -> Report:
     """Return the report on the namespaces that the user may see. Raises BadRequest or Expired."""
     check_grouping(by)

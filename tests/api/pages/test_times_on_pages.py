@@ -64,11 +64,12 @@ def test_a_time_that_is_a_year_before_the_page_has_its_year(api):
     assert "Created1 Jan 00:00" in text_of(api, "/ui/nodes/n1?at=2026-01-02T00:00:00Z")
 
 
-def report_of(api: Api, query: str) -> tuple[str, dict]:
-    """Return the text of the page below its forms, and the answer of its first link to the API."""
+def report_of(api: Api, query: str) -> tuple[str, dict, str]:
+    """Return the text of the page below its forms, and the JSON and the CSV that it links to."""
     page = Page(html_of(api, f"/ui/report?{query}"))
-    answer = api.get(next(each for each in page.links if each.startswith("/ganger") and "csv" not in each))
-    return page.text.partition("since until Report")[2], answer
+    answer = api.get(next(each for each in page.links if each.startswith("/ganger")))
+    csv = html_of(api, next(each for each in page.links if "report.csv" in each))
+    return page.text.partition("since until Report")[2], answer, csv
 
 
 @pytest.fixture
@@ -91,7 +92,7 @@ def test_the_report_of_the_past_is_what_the_page_showed_then(api, past):
 
 @pytest.mark.parametrize(("period", "jobs"), [("until=1h", 2), ("since=30h", 0), ("since=30h&until=1h", 0)])
 def test_a_later_period_adds_nothing_to_the_past(api, past, period, jobs):
-    text, answer = report_of(api, f"by=job&at={past[0]}&{period}")
+    text, answer, _ = report_of(api, f"by=job&at={past[0]}&{period}")
     assert "third" not in text
     assert "This view of the past covers only the time from 1 Jan 00:00:00 to 1 Jan 03:00:00" in text
     assert answer["groups"] == past[1][1]["groups"][:jobs]
