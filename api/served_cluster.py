@@ -18,6 +18,7 @@ from ganger.api.kubernetes.list_cache import ListCache
 from ganger.api.kubernetes.watch_stream import WatchBroadcaster
 from ganger.api.log_stream import LogGrowthWaiter
 from ganger.api.pages.page_cache import PageCache
+from ganger.api.pages.update_pacer import UpdatePacer
 from ganger.store.log import EventLog
 from ganger.worker.cluster import Cluster
 from ganger.worker.requests import RequestBatcher
@@ -36,6 +37,7 @@ class ServedCluster:
     tail: LogGrowthWaiter
     broadcast: WatchBroadcaster
     pages: PageCache
+    page_updates: UpdatePacer
     tool_caches: Mapping[type, object]
     """The caches of `why` and the other tools, by their class."""
     lists: ListCache = field(default_factory=ListCache)
@@ -57,7 +59,8 @@ class ServedCluster:
 
 def serve_cluster(cluster: Cluster, requests: RequestBatcher, tool_caches: Iterable[object]) -> ServedCluster:
     """Build a ServedCluster with a new log watcher and a new watch broadcaster."""
-    tail = LogGrowthWaiter(cluster.log.store, cluster.log.stream)
+    store, stream = cluster.log.store, cluster.log.stream
+    tail = LogGrowthWaiter(store, stream)
     return ServedCluster(
         cluster=cluster,
         log=cluster.log,
@@ -65,6 +68,7 @@ def serve_cluster(cluster: Cluster, requests: RequestBatcher, tool_caches: Itera
         tail=tail,
         broadcast=WatchBroadcaster(cluster, tail),
         pages=PageCache(cluster),
+        page_updates=UpdatePacer(partial(store.change_feed.last_reported_position, stream)),
         tool_caches={type(cache): cache for cache in tool_caches},
     )
 

@@ -38,6 +38,7 @@ MODULES = {
     "locked_store": ("P310", "P311"),
     "mixed_load": ("P250", "P251"),
     "followers": ("P252", "P253"),
+    "open_pages": ("P320", "P321"),
     "startup": ("P28", "P29", "P120"),
     "pages": ("P30", "P31", "P86", "P87"),
     "readers": ("P260", "P261", "P262", "P263"),

@@ -30,8 +30,9 @@ from ganger.api.pages.formatting import (
 )
 from ganger.api.pages.links import ROOT, Links, link_to_requested_page
 from ganger.api.pages.lists import LISTED_KINDS
+from ganger.api.pages.live_updates import answer_load_or_update, retry_mark
 from ganger.api.pages.page_cache import PageCache
-from ganger.api.pages.templating import PageInParts, html_response, render_template
+from ganger.api.pages.templating import html_response, render_template
 from ganger.api.pages.too_early import TooEarly, check_not_too_early
 from ganger.api.served_cluster import get_existing_cluster
 from ganger.api.suggestions import with_suggestion
@@ -94,7 +95,7 @@ class PageRoute(PastStateRoute):
         async def handle_page_request(request: Request) -> Response:
             try:
                 with skipping_damage():  # `PageFrame.render` names it
-                    return _apply_prefer_minimal_header(request, await answer_at_exact_times(request))
+                    return await answer_load_or_update(request, answer_at_exact_times)
             except RequestValidationError as wrong:
                 return await _error_page(request, bad_parameter_error(wrong))
             except WrongPath as error:
@@ -110,14 +111,6 @@ class QuestionPageRoute(PageRoute):
 
     def concurrency_limit_for(self, request: Request) -> ConcurrencyLimit | None:
         return concurrency_limits_of(request).questions
-
-
-def _apply_prefer_minimal_header(request: Request, page: Response) -> Response:
-    """Return the page, without its slow parts if the client sent `Prefer: return=minimal` (RFC 7240)."""
-    if isinstance(page, PageInParts) and request.headers.get("prefer") == "return=minimal":
-        page.minimal.headers.add_vary_header("Prefer")
-        return page.minimal
-    return page
 
 
 def page_router() -> APIRouter:
@@ -229,7 +222,8 @@ class PageFrame:
 
     async def render_failed_part(self, template: str, error: GangerError) -> str:
         await handle_ganger_error(self._request, error)  # logs errors of the server
-        return render_template(template, self._values | await _redacted_error_values(self._request, error))
+        values = self._values | await _redacted_error_values(self._request, error)
+        return render_template(template, values) + retry_mark(error)
 
 
 def render_stateless_page(request: Request, template: str, **values: object) -> Response:

@@ -162,6 +162,11 @@ class PageInParts(StreamingResponse):
     def __init__(self, minimal: Response, parts: AsyncIterator[bytes]) -> None:
         super().__init__(parts, minimal.status_code, _HEADERS, media_type=minimal.headers["content-type"])
         self.minimal = minimal
+        self._parts = parts
+
+    async def joined(self) -> Response:
+        """Compute all parts, and return the page in one piece."""
+        return HTMLResponse(b"".join([each async for each in self._parts]), self.status_code, _HEADERS)
 
 
 def stream_page_parts(page: Response, *later: Callable[[], Awaitable[str]]) -> Response:

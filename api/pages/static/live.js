@@ -3,47 +3,68 @@
 // The page names a stream of the events after its position. The first event shows that the page is out of
 // date. So the script closes the stream, loads the page again, and follows the stream of the new page. No
 // event is missed, and any number of events cost one update. The slow parts of the page are loaded by a
-// second loop, so the answer never waits for them. The server can send a part that lacks the last events, and
-// marks it with `data-behind`. That loop then goes on, since no further event may come.
+// second loop, so the answer never waits for them. The server can send a part that lacks the last events, or
+// that it was too busy for, and marks it with `data-behind`. That loop then goes on, since no further event
+// may come. A busy server makes updates wait: see update_pacer.py.
 
-import { emptySlots, morph } from "./morph.js";
+import { hostOfParts, morph, morphParts } from "./morph.js";
 
-// After a load, a loop pauses for at least `leastMs`, and `factor` times as long as the load took.
-const ANSWER_PAUSE = { leastMs: 400, factor: 2 };
-const PARTS_PAUSE = { leastMs: 2000, factor: 4 };
+const ANSWER_PAUSE = { leastMs: 400, mostMs: 2000 }; // it doubles while events keep coming
+const PARTS_PAUSE_MS = 2000;
 const RETRY_MS = 2000;
+const QUIET_MS = 30_000; // an answer also changes without an event: ages grow, and a recorder can die
+const SLOW_MS = 3000; // a page that waits longer for an update does not call itself live
+const PARTS_OF_VERDICT = "[slot=headline], [slot=help]";
 
-let staleSlots = [];
+let isConnected = true;
+let slowLoads = 0;
+let arePartsStale = false;
 let loadsParts = false;
+let verdictOfParts;
 
 /** The server did not answer, or answered with an error. */
 class Unavailable extends Error {}
 
 async function follow(stream) {
+  let pauseMs = ANSWER_PAUSE.leastMs;
   for (;;) {
     try {
-      if (stream) await nextEvent(stream);
+      const began = performance.now();
+      const mayHaveEvents = stream ? await nextEvent(stream) : true;
+      const isBusy = stream && performance.now() - began < pauseMs;
+      pauseMs = isBusy ? Math.min(2 * pauseMs, ANSWER_PAUSE.mostMs) : ANSWER_PAUSE.leastMs;
       await visible();
-      stream = await paced(ANSWER_PAUSE, updateAnswer);
+      const followed = stream;
+      stream = await updateAnswer();
+      if (mayHaveEvents || stream !== followed || verdictOf(document) !== verdictOfParts) followWithParts();
+      await sleep(pauseMs);
     } catch (error) {
       if (!(error instanceof Unavailable)) throw error;
-      showState("reconnecting");
+      isConnected = false;
+      showState();
       stream = null; // the server may come back with another log, so the page is loaded first
       await sleep(RETRY_MS);
     }
   }
 }
 
-/** Wait for an event, or until the tab is hidden: a browser has only six connections to a server. */
+/**
+ * Wait for an event, or until the tab is hidden: a browser has only six connections to a server.
+ * Returns false if the log has stayed quiet.
+ */
 function nextEvent(stream) {
-  if (document.hidden) return Promise.resolve();
+  if (document.hidden) return Promise.resolve(true);
   const source = new EventSource(stream);
   const listening = new AbortController();
   return new Promise((resolve, reject) => {
-    source.onopen = () => showState(document.querySelector(".gap") ? "may be out of date" : "live");
-    source.onmessage = resolve;
+    source.onopen = () => {
+      isConnected = true;
+      showState();
+    };
+    source.onmessage = () => resolve(true);
     source.onerror = () => reject(new Unavailable());
-    document.addEventListener("visibilitychange", resolve, { signal: listening.signal });
+    document.addEventListener("visibilitychange", () => resolve(true), { signal: listening.signal });
+    setTimeout(resolve, QUIET_MS, false);
   }).finally(() => {
     source.close();
     listening.abort();
@@ -53,81 +74,108 @@ function nextEvent(stream) {
 /** Show the page as it is now, without its slow parts. Returns the stream of the events after that. */
 async function updateAnswer() {
   const fresh = await load({ Prefer: "return=minimal" });
-  const { stream } = fresh.getElementById("live").dataset;
-  staleSlots = [...fresh.querySelectorAll(":has(> template)")].flatMap(emptySlots);
+  const stream = fresh.getElementById("live")?.dataset.stream;
   document.title = fresh.title;
-  morph(document.querySelector("main"), fresh.querySelector("main"));
-  if (!loadsParts) followWithParts();
+  for (const name of ["header", "main"]) {
+    morph(document.querySelector(name), fresh.querySelector(name), { keepsParts: true });
+  }
+  removeOutdatedParts();
+  if (!stream) throw new Unavailable(); // the page says why, such as an object that the log has lost
   return stream;
 }
 
 async function followWithParts() {
+  arePartsStale = true;
+  if (loadsParts) return;
   loadsParts = true;
-  if (document.readyState === "loading") await once("DOMContentLoaded");
-  while (staleSlots.length) {
+  await firstLoad();
+  removeOutdatedParts();
+  while (arePartsStale && hostOfParts(document)) {
+    await visible();
+    arePartsStale = false;
     try {
-      await visible();
-      await paced(PARTS_PAUSE, updateParts);
+      await updateParts();
     } catch (error) {
       if (!(error instanceof Unavailable)) throw error;
-      await sleep(RETRY_MS);
+      arePartsStale = true;
     }
+    await sleep(PARTS_PAUSE_MS);
   }
   loadsParts = false;
 }
 
 async function updateParts() {
-  const asked = staleSlots;
   const fresh = await load();
-  for (const name of staleSlots) {
-    const [shown, part] = [document, fresh].map((page) => page.querySelector(`[slot="${name}"]`));
-    if (shown && part) morph(shown, part);
-    else if (part) hostOf(name).append(part);
-    else shown?.remove();
+  arePartsStale ||= isBehind(fresh);
+  verdictOfParts = verdictOf(fresh);
+  morphParts(document, fresh);
+  removeOutdatedParts();
+}
+
+/** Old parts stay until new ones come, unless they have lost their place, or could contradict the verdict. */
+function removeOutdatedParts() {
+  const hasVerdictChanged = verdictOf(document) !== verdictOfParts;
+  for (const part of document.querySelectorAll("[slot]")) {
+    if (!part.assignedSlot || (hasVerdictChanged && part.matches(PARTS_OF_VERDICT))) part.remove();
   }
-  if (staleSlots === asked && !isBehind(fresh)) staleSlots = []; // otherwise they are out of date again
+  if (hasVerdictChanged) verdictOfParts = null;
+}
+
+function verdictOf(page) {
+  return page.querySelector("[data-verdict]")?.dataset.verdict;
 }
 
 function isBehind(page) {
   return page.querySelector("[data-behind]") !== null;
 }
 
-async function catchUpAfterFirstLoad() {
-  if (document.readyState === "loading") await once("DOMContentLoaded");
-  if (loadsParts || !isBehind(document)) return;
-  staleSlots = [...document.querySelectorAll("[slot]")].map((part) => part.slot);
-  followWithParts();
-}
-
-function hostOf(slot) {
-  const elements = [...document.querySelectorAll("body *")];
-  return elements.find((each) => each.shadowRoot?.querySelector(`slot[name="${slot}"]`));
-}
-
+/** Returns the page, or the page of an error that a user would get as well. */
 async function load(headers = {}) {
+  const { status, text } = await whileUpdating(request(headers));
+  if (status === 401) await new Promise(() => location.reload()); // to sign in
+  const page = new DOMParser().parseFromString(text, "text/html");
+  if (status === 429 || status >= 500 || !page.querySelector("header ~ main")) throw new Unavailable();
+  return page;
+}
+
+async function request(headers) {
   try {
-    const reply = await fetch(location.href, { headers, cache: "no-store" });
-    if (!reply.ok) throw new Error(reply.statusText);
-    return new DOMParser().parseFromString(await reply.text(), "text/html");
+    const options = { headers: { ...headers, "Ganger-Live-Update": "true" }, cache: "no-store" };
+    const reply = await fetch(location.href, options);
+    return { status: reply.status, text: await reply.text() };
   } catch (cause) {
     throw new Unavailable("the page was not loaded", { cause });
   }
 }
 
-async function paced({ leastMs, factor }, update) {
-  const began = performance.now();
-  const result = await update();
-  await sleep(Math.max(leastMs, factor * (performance.now() - began)));
-  return result;
+async function whileUpdating(loading) {
+  if (await Promise.race([loading, sleep(SLOW_MS)])) return loading;
+  slowLoads += 1;
+  showState();
+  return loading.finally(() => {
+    slowLoads -= 1;
+    showState();
+  });
 }
 
-function showState(state) {
+function showState() {
   const status = document.getElementById("live");
-  if (status.dataset.state !== state) status.dataset.state = status.textContent = state;
+  const state = currentState();
+  if (status && status.dataset.state !== state) status.dataset.state = status.textContent = state;
+}
+
+function currentState() {
+  if (!isConnected) return "reconnecting";
+  if (document.querySelector(".gap")) return "may be out of date";
+  return slowLoads ? "updating" : "live";
 }
 
 async function visible() {
   while (document.hidden) await once("visibilitychange");
+}
+
+async function firstLoad() {
+  if (document.readyState === "loading") await once("DOMContentLoaded");
 }
 
 function once(type) {
@@ -138,15 +186,12 @@ function sleep(ms) {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
-/** Whether the browser has read the page up to its slow parts. This script does not wait for them. */
-function hasAnswer() {
-  const marker = document.evaluate("boolean(//comment()[. = ' later '])", document);
-  return marker.booleanValue || document.readyState !== "loading";
-}
-
-while (!hasAnswer()) await new Promise(requestAnimationFrame);
+// This script does not wait for the slow parts of the first load.
+while (!hostOfParts(document) && document.readyState === "loading") await new Promise(requestAnimationFrame);
 const stream = document.getElementById("live")?.dataset.stream;
 if (stream) {
+  verdictOfParts = verdictOf(document);
   follow(stream);
-  catchUpAfterFirstLoad();
+  await firstLoad();
+  if (isBehind(document)) followWithParts();
 }
