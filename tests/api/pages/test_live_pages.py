@@ -11,10 +11,13 @@ from uuid import uuid4
 import pytest
 from playwright.sync_api import Browser, Page, Request, Route, expect
 
+from ganger.api.errors import TooManyRequests
 from ganger.domain.events import NotWatched
+from ganger.domain.kube.kinds import POD
 from ganger.interpreting.findings.cause_titles import cause_title
 from ganger.record.writer import RecordWriter
 from ganger.store.engine import open_store
+from ganger.why.help_cache import HelpCache
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 from support.commands.serving import TIMEOUT_S, serving
@@ -181,6 +184,57 @@ def test_home_page_is_loaded_again_until_its_list_has_all_events(page: Page, url
     page.goto("/ui")
     expect(page.locator("[data-behind]")).to_have_text("old 2")
     expect(page.locator("[data-behind]")).to_have_count(0)
+
+
+@pytest.mark.slow
+def test_page_that_waits_for_its_parts_says_so_and_drops_the_remedies_of_an_old_verdict(
+    page: Page, cluster: Cluster
+) -> None:
+    _open(page, cluster, GANG)
+    expect(page.get_by_role("heading", name="Would help")).to_be_visible()
+    page.route(page.url, lambda route: route.continue_() if _is_live_update(route.request) else None)
+    cluster.delete([(POD, "default/b")])
+    expect(page.get_by_text("Looking for what would help")).to_be_visible()
+    expect(page.locator("#live")).to_have_text("updating")
+
+
+@pytest.mark.slow
+def test_chart_gets_the_update_that_came_during_a_cancelled_gesture(page: Page, cluster: Cluster) -> None:
+    cluster.apply([node("n0", cpu="100m")])
+    _open(page, cluster, "")
+    slider = page.get_by_role("slider")
+    slider.hover()
+    page.mouse.down()
+    cluster.apply([node("with-gpus", cpu="2", gpu=1)])
+    expect(page.locator("#running")).to_be_visible()
+    gpus = page.locator("time-slider .controls a", has_text="GPU")
+    expect(gpus).to_have_count(0)
+    slider.press("Escape")
+    expect(gpus).not_to_have_count(0)
+
+
+@pytest.mark.slow
+def test_page_shows_the_error_of_a_fresh_load_and_recovers(page: Page, cluster: Cluster) -> None:
+    _open(page, cluster, GANG)
+    missing = page.url.replace("/podgroups/g", "/podgroups/missing")
+    page.route(page.url, lambda route: route.fulfill(response=route.fetch(url=missing)))
+    cluster.apply([node("small", cpu="100m")])
+    expect(page.locator("main")).to_contain_text("not found")
+    page.unroute(page.url)
+    expect(page.get_by_role("heading", name="Would help")).to_be_visible()
+    expect(page.locator("#live")).to_have_text("live")
+
+
+def test_part_for_which_the_server_is_too_busy_is_marked_for_another_load(
+    api: Api, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def refuse(*_: object, **__: object) -> None:
+        raise TooManyRequests("busy")
+
+    api.served.cluster.apply([group("g", min_count=1), pod("a", group="g")])
+    assert "data-behind" not in api.client.get(f"/ui{GANG}").text
+    monkeypatch.setattr(HelpCache, "explain_with_remedies", refuse)
+    assert "data-behind" in api.client.get(f"/ui{GANG}").text
 
 
 @pytest.mark.slow
