@@ -92,6 +92,9 @@ class Simulated:
             while worker.step():
                 pass
 
+    def heartbeat(self) -> None:
+        """A simulation needs none."""
+
     def bind(self, _pod: Manifest, _node: str) -> None:
         self.schedule()
 
@@ -117,6 +120,9 @@ class Recorded:
 
     def delete(self, *manifests: Manifest) -> None:
         self.apply(*manifests, change="DELETED")
+
+    def heartbeat(self) -> None:
+        self._writer.write((), {})
 
     def bind(self, waiting: Manifest, name: str) -> None:
         self.apply(waiting | {"spec": waiting["spec"] | {"nodeName": name}})
@@ -187,10 +193,11 @@ def _shown(page: Page) -> list[str]:
     return [CLOCK.sub("TIME", line) for line in page.evaluate(SHOWN)]
 
 
-def _difference(page: Page, fresh: Page) -> str:
+def _difference(page: Page, fresh: Page, world: Simulated | Recorded) -> str:
     """Wait until `page` looks like a fresh load, and return what still differs at the time limit."""
-    end = time.monotonic() + TIMEOUT_S / 2
+    end = time.monotonic() + TIMEOUT_S
     while True:
+        world.heartbeat()
         fresh.goto(page.url)
         expected = _shown(fresh)
         is_behind = fresh.locator("[data-behind]").count()
@@ -241,13 +248,16 @@ def test_open_page_ends_up_as_a_fresh_load(
     # A context has only six connections to a server, so each page gets its own.
     contexts = [chromium.new_context(extra_http_headers=bearer(user)) for _ in range(len(paths) + 1)]
     fresh = contexts[-1].new_page()
-    pages = [_open(each, f"{url}/ui{path}", errors) for each, path in zip(contexts, paths, strict=False)]
+    pages = []
+    for context, path in zip(contexts, paths, strict=False):
+        world.heartbeat()
+        pages.append(_open(context, f"{url}/ui{path}", errors))
     for event, play in _story(world).items():
         position = cluster.log.head().position
         play()
         assert cluster.log.head().position > position, event
         for page in pages:
-            if difference := _difference(page, fresh):
+            if difference := _difference(page, fresh, world):
                 pytest.fail(f"after {event}, {page.url} differs:\n{difference}")
     assert errors == []
     for each in contexts:
