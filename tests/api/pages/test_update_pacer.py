@@ -6,12 +6,13 @@ from itertools import count
 import pytest
 from fastapi import Request
 
+from ganger.api.access import ACCESS_KEY, UNRESTRICTED
 from ganger.api.pages import update_pacer
 from ganger.api.pages.update_pacer import UpdatePacer
 
 
 async def _update(pacer: UpdatePacer, kind: str) -> None:
-    request = Request({"type": "http", "headers": []}, asyncio.Queue().get)
+    request = Request({"type": "http", ACCESS_KEY: UNRESTRICTED}, asyncio.Queue().get)
     async with pacer.turn(request, kind):
         await asyncio.sleep(0.001)
 
