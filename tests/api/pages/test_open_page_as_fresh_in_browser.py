@@ -105,7 +105,8 @@ class Simulated:
             "ganger": {"policy": "gpu"},
         }
         return {
-            "attempts": self.schedule,
+            "a Pod that does not fit": lambda: self.apply(pod("large", cpu="9")),
+            "its rejection": self.schedule,
             "a new configuration": lambda: self.cluster.configure(configuration),
         }
 
@@ -190,7 +191,9 @@ def cluster(tmp_path: Path, url: str) -> Iterator[Cluster]:
 
 
 def _shown(page: Page) -> list[str]:
-    return [CLOCK.sub("TIME", line) for line in page.evaluate(SHOWN)]
+    """Times and ages differ between two loads, and a story has other words for a wait's first second."""
+    lines = [CLOCK.sub("TIME", line) for line in page.evaluate(SHOWN)]
+    return [line.replace("began to wait", "has waited at least TIME") for line in lines]
 
 
 def _difference(page: Page, fresh: Page, world: Simulated | Recorded) -> str:
@@ -244,6 +247,7 @@ def test_open_page_ends_up_as_a_fresh_load(
 ) -> None:
     world = make_world(cluster)
     world.apply(*START, *TREE, *([JOB, QUOTA] if make_world is Recorded else []))
+    time.sleep(1)  # a story has no length for a shorter wait
     errors: list[str] = []
     # A context has only six connections to a server, so each page gets its own.
     contexts = [chromium.new_context(extra_http_headers=bearer(user)) for _ in range(len(paths) + 1)]
