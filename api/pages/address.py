@@ -16,6 +16,8 @@ from ganger.history.times.written_times import is_age_or_written_time, is_now
 from ganger.worker.cluster import Cluster
 
 TIME_PARAMETERS: Final = ("at", "since", "from", "until", "to")
+_ENDS: Final = ("at", "until", "to")
+"""Without them a page goes up to the present, and an open page follows it."""
 
 _FORMS: Final = (
     "a time (14:30, Tuesday 10:00, 14 Jan 06:43, 2026-01-14T06:43:00Z), an age (2h), a position (120) or now"
@@ -38,9 +40,9 @@ async def redirect_to_exact_times(request: Request) -> Response | None:
 
 
 def exact_time(cluster: Cluster, field: str, typed: str) -> str:
-    """Return a position or an RFC 3339 time; empty for the present as a page's moment. Raises BadRequest."""
+    """Return a position or an RFC 3339 time; empty for `now` as an end. Raises BadRequest."""
     text = typed.strip()
-    if not text or (field == "at" and is_now(text)):
+    if not text or (field in _ENDS and is_now(text)):
         return ""
     if not is_relative_time(text):
         return text

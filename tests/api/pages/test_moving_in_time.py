@@ -105,6 +105,13 @@ def test_an_age_does_not_stay_in_the_address(week, path, field):
     assert query_of(reply.url) == {field: "2026-01-07T12:00:00Z", "check": "all"}
 
 
+@pytest.mark.parametrize(("path", "field"), [("/ui/decisions", "until"), ("/ui", "to"), (GANG, "until")])
+def test_a_period_that_ends_now_stays_open(week, path, field):
+    """Otherwise the page would say "live", and leave out every later event."""
+    reply = week.client.get(path, params={"since": EARLY, field: " now"}).raise_for_status()
+    assert query_of(reply.url) == {"since": EARLY}
+
+
 @pytest.mark.parametrize(
     ("typed", "exact"),
     [
