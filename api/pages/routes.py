@@ -44,7 +44,7 @@ from ganger.api.pages.paging import validate_sort
 from ganger.api.pages.slider import render_timeline_part
 from ganger.api.pages.story import render_story_part
 from ganger.api.pages.templating import LATER_MARKER, stream_page_parts
-from ganger.api.pages.would_help import remedies_template_values, render_remedies_part
+from ganger.api.pages.would_help import remedies_template_values, render_remedies_part, template_of_search
 from ganger.api.served_cluster import ExistingCluster, ServedCluster
 from ganger.api.subjects import find_job_for_path, parse_history_kind, parse_path_kind
 from ganger.api.suggestions import cluster_prefix_of
@@ -256,12 +256,13 @@ def _render_job_page(
     position = None if query.at is None else page.position
     ask = partial(why_job, cluster, job, position=position, now=now, sees=sees)
     explanation = ask()
-    has_help = needs_remedies(explanation)
+    search = template_of_search(explanation)
     answer = page.render(
         "job.html",
         title=format_subject(job.subject),
         later=LATER_MARKER,
-        has_help=has_help,
+        has_help=needs_remedies(explanation),
+        has_search=bool(search),
         job=job.subject,
         gang=gang,
         subject=explanation.object.subject,
@@ -275,7 +276,7 @@ def _render_job_page(
             page, ask(budget=server_search_budget(None, partial(has_disconnected, request))), explanation
         )
 
-    parts = [partial(page.render_slow_part, "help.html", search_remedies)] if has_help else []
+    parts = [partial(page.render_slow_part, search, search_remedies)] if search else []
     parts += [
         partial(
             render_timeline_part,
@@ -319,12 +320,13 @@ def _render_object_page(
     explanation = why(cluster, kind, key, position=position, now=now, level=level, sees=sees)
     history = _history_values(request, cluster, kind, key, after=after, until=page.position)
     waits, is_gang = explanation.entity is not None, kind in (POD_GROUP, COMPOSITE_POD_GROUP, WORKLOAD)
-    has_help = needs_remedies(explanation)
+    search = template_of_search(explanation)
     answer = page.render(
         "object.html",
         title=page.names.title(explanation.object.subject),
-        later=LATER_MARKER if has_help or is_gang or waits else "",
-        has_help=has_help,
+        later=LATER_MARKER if search or is_gang or waits else "",
+        has_help=needs_remedies(explanation),
+        has_search=bool(search),
         is_gang=is_gang,
         subject=subject,
         answer=explanation,
@@ -336,7 +338,7 @@ def _render_object_page(
         **_job_size_and_headline_figures(cluster, explanation, progress, page.position),
     )
     question = HelpQuestion(kind, key, None if at is None else page.moment)
-    parts = [partial(render_remedies_part, request, served, page, question, explanation)] if has_help else []
+    parts = [partial(render_remedies_part, request, served, page, question, explanation)] if search else []
     if is_gang:
         parts.append(
             partial(

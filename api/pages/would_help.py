@@ -26,11 +26,12 @@ from ganger.domain.kube.wording import count_noun, first_few
 from ganger.history.timeline import ResourceInTime
 from ganger.interpreting.describing.figures import format_subject
 from ganger.interpreting.findings.finding import Fix
+from ganger.interpreting.findings.stops import PREEMPTIONS
 from ganger.tables.object_output import format_json_or_yaml
 from ganger.whatif.forking.job_timelines import JobCourse, StartInFork
 from ganger.whatif.remedy_simulation import AffectedJob, RemedySimulator, TriedHelp, proved_remedies_by_name
 from ganger.why.answer.explanation import BlamedChange, Explanation
-from ganger.why.answer.headline import headline_of, offered_remedies, remedies_of
+from ganger.why.answer.headline import headline_of, needs_remedies, offered_remedies, remedies_of
 from ganger.why.help_cache import HelpCache, HelpQuestion, url_names_of_changes
 from ganger.why.question import why
 
@@ -40,6 +41,13 @@ MAX_SHOWN: Final = 10
 """The limit for each list: jobs that gain, jobs that lose, and manifests."""
 
 _NO_AMOUNTS: Final = ResourceInTime(allocatable=0, in_use=0, waiting=0)
+
+
+def template_of_search(shown: Explanation) -> str:
+    """Return the template for what a search adds to `shown`; empty if it would add nothing."""
+    if needs_remedies(shown):
+        return "help.html"
+    return "cause_of_preemption.html" if shown.stops and shown.stops[-1].cause in PREEMPTIONS else ""
 
 
 async def render_remedies_part(
@@ -60,7 +68,7 @@ async def render_remedies_part(
         path = f"{object_path(question.kind, question.key)}/whatif"
         return {**remedies_template_values(page, found.explanation, shown, linked), "path": path}
 
-    return await page.render_slow_part("help.html", search_remedies)
+    return await page.render_slow_part(template_of_search(shown), search_remedies)
 
 
 def remedies_template_values(
