@@ -5,6 +5,7 @@ import os
 import signal
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from xml.etree import ElementTree
 
@@ -235,6 +236,7 @@ def test_preempted_pod_that_never_runs_again_misses_the_goal(ganger, folder):
 
 def test_a_load_that_is_too_large_for_the_memory_is_refused(ganger, folder, monkeypatch):
     monkeypatch.setattr("ganger.plan.memory._POD_BYTES", 2**50)
+    monkeypatch.setattr("ganger.plan.executors.process_pool", ThreadPoolExecutor)  # a process lacks the patch
     (folder / "jobs.csv").write_text("job,submit_s,duration_s,gpu\na,0,9,1\n")
     error = ganger.error("plan", "jobs.csv", "--node", "gpu=8", "--nodes", "1", "--workers", "1")
     assert "a run with 1 nodes and 1 Pods at once needs at least" in error

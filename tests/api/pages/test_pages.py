@@ -451,7 +451,7 @@ def test_long_node_history_continues_on_a_next_page(api: Api) -> None:
         api.served.cluster.apply([node("n1", cpu=str(number + 2))])
     (more,) = [link for link in _page(api, "/ui/nodes/n1").links if "after=" in link]
     rest = _page(api, more)
-    assert f"/ui/nodes/n1?at={ROWS_PER_PAGE + 1}" in rest.links
+    assert f"/ui/nodes/n1?level=1&at={ROWS_PER_PAGE + 1}" in rest.links
     assert f"/ui/nodes/n1?at={ROWS_PER_PAGE}" not in rest.links
 
 
