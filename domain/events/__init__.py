@@ -12,10 +12,11 @@ needs of it.
 """
 
 from functools import lru_cache
-from typing import TypeAlias, get_args
+from typing import Any, TypeAlias, get_args
 
 import msgspec
 
+from ganger.domain.answers import to_plain_dict
 from ganger.domain.events.decision_events import BINDING_REFUSED as BINDING_REFUSED
 from ganger.domain.events.decision_events import FILTER_FAILED as FILTER_FAILED
 from ganger.domain.events.decision_events import BindingCompleted as BindingCompleted
@@ -171,7 +172,8 @@ VERSIONS: dict[str, int] = dict.fromkeys(PAYLOADS, 1) | {
 class Event(msgspec.Struct, frozen=True, gc=False):
     """A decoded event of the log: its position, the time when it was appended, and its payload.
 
-    `actor` and `writers` are those of its line. Only an event that was read from a log has them.
+    `actor`, `writers` and `batch` are those of its line. Only an event that was read from a log has them.
+    `batch` is the position of the first of the events that were appended together.
     """
 
     position: int
@@ -179,6 +181,17 @@ class Event(msgspec.Struct, frozen=True, gc=False):
     payload: Payload
     actor: str = ""
     writers: Writers | None = None
+    batch: int | None = None
+
+    @property
+    def type(self) -> str:
+        """The name of the payload's class, such as `PodBound`."""
+        return self.payload.__class__.__name__
+
+    def to_dict(self) -> dict[str, Any]:
+        """Return the fields and the type as plain data, under the names that they have in the log."""
+        fields = {name: getattr(self, name) for name in ("type", *Event.__struct_fields__)}
+        return to_plain_dict({name: value for name, value in fields.items() if value is not None})
 
 
 def kind_of(payload: Fact) -> str:

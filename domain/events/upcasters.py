@@ -228,7 +228,7 @@ class EventReader:
             raise CorruptLog(
                 f"{kind} of schema version {envelope.version} cannot be read: {failure!r}", position=position
             ) from failure
-        return Event(position, envelope.at, typed, envelope.actor, envelope.writers or None)
+        return Event(position, envelope.at, typed, envelope.actor, envelope.writers or None, envelope.batch)
 
 
 class _Line(Event, frozen=True, kw_only=True, gc=False):

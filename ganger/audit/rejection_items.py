@@ -6,6 +6,7 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from ganger.domain.answers import ItemPage, JsonFields
 from ganger.domain.kube.kinds import POD, find_kind
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import rfc3339_micro
@@ -30,7 +31,7 @@ _FIT_PATTERNS: Final = (
 """How kube-scheduler, KAI and Volcano say how many members of a gang fitted."""
 
 
-class RejectionCause(msgspec.Struct, frozen=True, kw_only=True):
+class RejectionCause(JsonFields, msgspec.Struct, frozen=True, kw_only=True):
     """What `why` says at a rejection, or at an earlier one if nothing has changed the cause since."""
 
     position: int
@@ -58,7 +59,7 @@ class RejectionCause(msgspec.Struct, frozen=True, kw_only=True):
         return "" if self.detail in self.summary else self.detail
 
 
-class Rejection(msgspec.Struct, frozen=True, kw_only=True):
+class Rejection(JsonFields, msgspec.Struct, frozen=True, kw_only=True):
     """A queue, the API server or a scheduler has refused a gang, a job or a single Pod."""
 
     position: int
@@ -110,7 +111,9 @@ class Rejection(msgspec.Struct, frozen=True, kw_only=True):
         return "" if self.fitted is None else f"{self.fitted} of {self.members or self.minimum}"
 
 
-class RejectionPage(msgspec.Struct, frozen=True, kw_only=True, tag=True, tag_field="kind"):
+class RejectionPage(
+    ItemPage[Rejection], msgspec.Struct, frozen=True, kw_only=True, tag=True, tag_field="kind"
+):
     """A page of rejections."""
 
     items: tuple[Rejection, ...]
@@ -123,7 +126,7 @@ class RejectionPage(msgspec.Struct, frozen=True, kw_only=True, tag=True, tag_fie
     """The place up to which the page has read, from which a later request goes on. Only the route has it."""
 
 
-class RejectionCount(msgspec.Struct, frozen=True, kw_only=True):
+class RejectionCount(JsonFields, msgspec.Struct, frozen=True, kw_only=True):
     """The rejections of one cause, reason, stage, namespace, job or gang."""
 
     name: str
@@ -140,7 +143,9 @@ class RejectionCount(msgspec.Struct, frozen=True, kw_only=True):
     """The first rejection of the job that has the most rejections. Only for a cause."""
 
 
-class RejectionCounts(msgspec.Struct, frozen=True, kw_only=True, tag=True, tag_field="kind"):
+class RejectionCounts(
+    ItemPage[RejectionCount], msgspec.Struct, frozen=True, kw_only=True, tag=True, tag_field="kind"
+):
     """Rejections, counted by cause, reason, stage, namespace, job or gang."""
 
     by: str

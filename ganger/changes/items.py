@@ -5,11 +5,12 @@ from typing import Final
 
 import msgspec
 
+from ganger.domain.answers import JsonFields
 from ganger.interpreting.describing.figures import LogMoment
 from ganger.why.answer.explanation import BlamedChange, HelpfulChange
 
 
-class ChangesPart(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+class ChangesPart(JsonFields, msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """Base of all parts of the answer."""
 
 

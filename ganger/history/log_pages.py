@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 
 import msgspec
 
+from ganger.domain.answers import ItemPage, JsonFields
 from ganger.domain.events import VERSIONS, Payload
 from ganger.domain.events.envelope import Writers, decode_line
 from ganger.domain.events.upcasters import EVENT_READER
@@ -17,7 +18,7 @@ else:
     AnyPayload = Any  # msgspec has no schema for a union whose tag is outside of its members
 
 
-class LoggedEvent(msgspec.Struct, frozen=True, kw_only=True):
+class LoggedEvent(JsonFields, msgspec.Struct, frozen=True, kw_only=True):
     """An event of the log. `payload` is an instance of the class that `type` names."""
 
     actor: str
@@ -33,7 +34,7 @@ class LoggedEvent(msgspec.Struct, frozen=True, kw_only=True):
     writers: Writers | msgspec.UnsetType = msgspec.UNSET
 
 
-class LogItem(msgspec.Struct, frozen=True):
+class LogItem(JsonFields, msgspec.Struct, frozen=True):
     """An event and its hash."""
 
     hash: str
@@ -41,8 +42,28 @@ class LogItem(msgspec.Struct, frozen=True):
     event: LoggedEvent
     """The event."""
 
+    @property
+    def position(self) -> int:
+        return self.event.position
 
-class LogPage(msgspec.Struct, frozen=True, tag=True, tag_field="kind"):
+    @property
+    def at(self) -> int:
+        return self.event.at
+
+    @property
+    def type(self) -> str:
+        return self.event.type
+
+    @property
+    def batch(self) -> int:
+        return self.event.batch
+
+    @property
+    def payload(self) -> AnyPayload:
+        return self.event.payload
+
+
+class LogPage(ItemPage[LogItem], msgspec.Struct, frozen=True, tag=True, tag_field="kind"):
     """A page of events."""
 
     items: list[LogItem]

@@ -14,6 +14,7 @@ from typing import Any, NamedTuple, Protocol
 import msgspec
 
 from ganger.advising.logged_advice import ADVISED, decode_advice
+from ganger.domain.answers import JsonFields
 from ganger.domain.events import (
     VERSIONS,
     Advised,
@@ -164,7 +165,7 @@ class ArchivedLog:
             raise
 
 
-class FieldDifference(msgspec.Struct, frozen=True, rename="camel"):
+class FieldDifference(JsonFields, msgspec.Struct, frozen=True, rename="camel"):
     """A field that differs between the log and the repeated decision."""
 
     path: str
@@ -175,7 +176,7 @@ class FieldDifference(msgspec.Struct, frozen=True, rename="camel"):
     """The value in the repeated decision, as JSON. None if it is missing."""
 
 
-class Divergence(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+class Divergence(JsonFields, msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """The first event that differs from the repeated decision."""
 
     position: int
@@ -202,7 +203,7 @@ class Divergence(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """The fields in which the two payloads differ."""
 
 
-class BadSnapshot(msgspec.Struct, frozen=True, rename="camel"):
+class BadSnapshot(JsonFields, msgspec.Struct, frozen=True, rename="camel"):
     """A snapshot of the store that differs from the state at its position. It can be deleted safely."""
 
     position: int
@@ -210,7 +211,7 @@ class BadSnapshot(msgspec.Struct, frozen=True, rename="camel"):
     """What is wrong with the snapshot."""
 
 
-class ReplayResult(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+class ReplayResult(JsonFields, msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """What a replay found."""
 
     same: bool

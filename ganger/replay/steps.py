@@ -12,6 +12,7 @@ from typing import Final, Literal, TypeAlias
 
 import msgspec
 
+from ganger.domain.answers import JsonFields
 from ganger.domain.events import subjects_of_event
 from ganger.domain.events.envelope import decode_line
 from ganger.domain.events.upcasters import EVENT_READER
@@ -42,7 +43,7 @@ _REMARKS: Final[dict[Comparison, str]] = {
 """The words for each Comparison. Of several decisions in a batch, the first in this order counts."""
 
 
-class Step(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+class Step(JsonFields, msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """A batch of the log in words, with its effect on the queue and the quorums."""
 
     position: int

@@ -8,6 +8,7 @@ import msgspec
 from msgspec import UNSET, UnsetType
 from msgspec.structs import astuple
 
+from ganger.domain.answers import JsonFields
 from ganger.domain.errors import BadRequest
 from ganger.interpreting.findings.stops import StopCause
 from ganger.interpreting.gpus.cards import CARD, Gpus
@@ -62,7 +63,7 @@ def check_grouping(by: GroupBy) -> None:
         raise BadRequest(f"by: Invalid value: {by!r}: {fault}")
 
 
-class GpuHours(msgspec.Struct, frozen=True, rename="camel"):
+class GpuHours(JsonFields, msgspec.Struct, frozen=True, rename="camel"):
     """The GPU-hours of the window. A GPU is a card. They count what Pods request, not how busy it was."""
 
     allocatable: float
@@ -81,7 +82,7 @@ class GpuHours(msgspec.Struct, frozen=True, rename="camel"):
     """The part of `allocatable` on nodes that were ready, but cordoned."""
 
 
-class WaitFigures(msgspec.Struct, frozen=True, gc=False):
+class WaitFigures(JsonFields, msgspec.Struct, frozen=True, gc=False):
     """In seconds. A job that has not started counts with its wait so far. Without jobs, all are 0."""
 
     mean: float = 0
@@ -94,7 +95,7 @@ class WaitFigures(msgspec.Struct, frozen=True, gc=False):
     """The longest wait, in seconds."""
 
 
-class WaitHours(msgspec.Struct, frozen=True, gc=False):
+class WaitHours(JsonFields, msgspec.Struct, frozen=True, gc=False):
     """The sum of all waits, by their parts."""
 
     queue: float
@@ -105,7 +106,7 @@ class WaitHours(msgspec.Struct, frozen=True, gc=False):
     """The hours from then until those Pods ran."""
 
 
-class ReportGroup(msgspec.Struct, frozen=True, rename="camel", gc=False):
+class ReportGroup(JsonFields, msgspec.Struct, frozen=True, rename="camel", gc=False):
     """The figures of a group of jobs. All but `gpuHours` are about the jobs created in the window.
 
     The fields from `namespace` to `allocatableGpuHours` are there only for some groupings.
@@ -161,7 +162,7 @@ class ReportGroup(msgspec.Struct, frozen=True, rename="camel", gc=False):
     """Whether the job has ever started, or None if that is unknown (see `atLeast`). Only with `by=job`."""
 
 
-class StopsInWindow(msgspec.Struct, frozen=True, rename="camel", gc=False):
+class StopsInWindow(JsonFields, msgspec.Struct, frozen=True, rename="camel", gc=False):
     """The stops of one cause that happened in the window, whenever their jobs were created."""
 
     cause: str
@@ -179,7 +180,7 @@ class StopsInWindow(msgspec.Struct, frozen=True, rename="camel", gc=False):
     """How many further stops may have been in the window. Only a counter shows them."""
 
 
-class Report(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+class Report(JsonFields, msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """Who used the GPUs in a window of time, and how long jobs waited."""
 
     since: str

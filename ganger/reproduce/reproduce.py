@@ -18,6 +18,7 @@ from typing import Any, Literal
 import msgspec
 
 from ganger.disagreements.halving import drop_unneeded
+from ganger.domain.answers import to_plain_dict
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.phrase import Ref
@@ -58,6 +59,13 @@ class Reproduction:
     stopped_by: Literal["deadline", "interrupt"] | None = None
     notes: tuple[str, ...] = ()
     """Sentences on what the List cannot do: give a further cause, or the rejection of `ganger run`."""
+
+    def to_dict(self) -> dict[str, Any]:
+        """Return the List, its job and the notes as plain data, with names in camel case."""
+        job = {"kind": self.job.kind, "namespace": self.job.namespace, "name": self.job.name}
+        return to_plain_dict(
+            {"dump": self.dump, "job": job, "notes": self.notes, "stoppedBy": self.stopped_by}
+        )
 
 
 def reproduce(

@@ -24,11 +24,13 @@ if TYPE_CHECKING:
     from ganger.testing.lines import lines_of as lines_of
     from ganger.testing.machine import ClusterMachine as ClusterMachine
     from ganger.testing.manifests import Manifest as Manifest
+    from ganger.testing.manifests import budget as budget
     from ganger.testing.manifests import composite as composite
     from ganger.testing.manifests import configuration as configuration
     from ganger.testing.manifests import group as group
     from ganger.testing.manifests import node as node
     from ganger.testing.manifests import pod as pod
+    from ganger.testing.manifests import priority_class as priority_class
     from ganger.testing.memory_cluster import MemoryCluster as MemoryCluster
     from ganger.testing.plugins import assert_same_answers as assert_same_answers
     from ganger.testing.policy import assert_policy_holds as assert_policy_holds
@@ -61,6 +63,7 @@ _MODULES = {
     "assert_policy_holds": "policy",
     "assert_replays": "determinism",
     "assert_same_answers": "plugins",
+    "budget": "manifests",
     "budgets": "strategies",
     "clusters": "strategies",
     "composite": "manifests",
@@ -78,6 +81,7 @@ _MODULES = {
     "perform": "actions",
     "pod": "manifests",
     "pod_manifests": "strategies",
+    "priority_class": "manifests",
     "priority_classes": "strategies",
     "trees": "strategies",
 }

@@ -1,11 +1,15 @@
-"""Reads the short forms in which a test can give objects and their keys to a cluster."""
+"""Reads the short forms in which a test can give objects, their keys and durations to a cluster."""
 
 from collections.abc import Iterable, Iterator, Sequence, ValuesView
+from datetime import timedelta
+from math import inf
 from typing import Any, TypeAlias, cast
 
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import kind_named
+from ganger.domain.kube.times import SECOND
 from ganger.interpreting.admission.given_objects import ManifestOrModel
+from ganger.questions.errors import CannotDo
 from ganger.questions.settings import DEFAULT_NAMESPACE
 
 Manifests: TypeAlias = "ManifestOrModel | Iterable[Manifests]"
@@ -18,6 +22,14 @@ def as_flat_list(manifests: Manifests) -> list[Any]:
     if not is_collection:
         return [manifests]
     return [manifest for each in cast(Iterable[Manifests], manifests) for manifest in as_flat_list(each)]
+
+
+def to_microseconds(seconds: float | timedelta) -> int:
+    """Return a duration in the whole microseconds of a log. Raises GangerError for any other value."""
+    number = seconds.total_seconds() if isinstance(seconds, timedelta) else seconds
+    if not isinstance(number, int | float) or not 0 <= number < inf:
+        raise CannotDo(f"seconds: {seconds!r} must be a number or a timedelta, finite and at least 0")
+    return round(number * SECOND)
 
 
 def with_namespace(kind: str, key: str) -> str:

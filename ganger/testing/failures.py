@@ -10,13 +10,12 @@ from tempfile import mkdtemp
 from typing import Final
 
 from ganger.domain.kube.wording import count_noun
-from ganger.replay.replay import ArchivedLog, ReplaySource, StoredLog
+from ganger.replay.replay import ArchivedLog, ReplaySource
 from ganger.replay.steps import LogView, Step, fold_steps
-from ganger.store.chain import EMPTY_HEAD, LogHead
-from ganger.store.files.archive import format_event_line, format_header_line, format_start_lines
 from ganger.tables.step_rows import format_steps
 from ganger.testing.differences import Difference
 from ganger.testing.lines import initial_state_of
+from ganger.testing.log_files import format_log
 from ganger.testing.own_plugins import OwnPlugin, unpackaged_plugins_in_log
 
 FOLDER_VARIABLE: Final = "GANGER_FAILED_LOGS"
@@ -82,17 +81,11 @@ def save_log_to_file(source: ReplaySource) -> Path:
     """
     if isinstance(source, ArchivedLog):
         return source.path
-    beginning = source.log.read_start_with_events() if isinstance(source, StoredLog) else None
-    events = list(source.events())
-    head = EMPTY_HEAD if beginning is None else beginning.head
-    head = LogHead(events[-1].position, events[-1].hash, events[-1].at) if events else head
+    head, content = format_log(source)
     folder = Path(os.environ.get(FOLDER_VARIABLE) or _temporary_folder()).absolute()
     folder.mkdir(parents=True, exist_ok=True)
     file = folder / f"{head.hash.hex()[:12]}.jsonl"
-    rows = (format_event_line(each.hash, each.line) for each in events)
-    file.write_bytes(
-        b"".join((format_header_line("test", beginning, head), *format_start_lines(beginning), *rows))
-    )
+    file.write_bytes(content)
     return file
 
 

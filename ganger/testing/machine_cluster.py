@@ -2,14 +2,17 @@
 
 from collections.abc import Iterable, Sequence
 from contextlib import AbstractContextManager, nullcontext
+from datetime import timedelta
 from functools import cached_property
+from pathlib import Path
 from typing import Any, Self, overload
 
 from ganger.domain.events import Event
 from ganger.domain.kube.kinds import Kind, kind_named
-from ganger.domain.kube.times import SECOND
+from ganger.library.arguments import StrPath
 from ganger.library.cluster_questions import ClusterQuestions
-from ganger.testing.arguments import Manifests, as_flat_list, with_namespace
+from ganger.testing.arguments import Manifests, as_flat_list, to_microseconds, with_namespace
+from ganger.testing.log_files import export_test_log
 from ganger.testing.manifests import Manifest
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.clocks import VirtualClock
@@ -67,9 +70,9 @@ class MachineCluster(Cluster, ClusterQuestions):
         (outcome,) = super().delete([(kind_named(kind), with_namespace(kind, key))], grace=grace)
         return outcome
 
-    def wait(self, seconds: int) -> Self:
+    def wait(self, seconds: float | timedelta) -> Self:
         """Let time pass, and make no decision."""
-        self.clock.advance_to(self.now + seconds * SECOND)
+        self.clock.advance_to(self.now + to_microseconds(seconds))
         return self
 
     def settle(self) -> Self:
@@ -77,6 +80,16 @@ class MachineCluster(Cluster, ClusterQuestions):
         assert isinstance(self.clock, VirtualClock), "a machine runs in virtual time"
         self.worker.settle(self.clock)
         return self
+
+    def run(self, seconds: float | timedelta) -> Self:
+        """Let the scheduler, the kubelet and the controllers work until `seconds` have passed."""
+        assert isinstance(self.clock, VirtualClock), "a machine runs in virtual time"
+        self.worker.advance(self.clock, self.now + to_microseconds(seconds))
+        return self
+
+    def export(self, path: StrPath) -> Path:
+        """Write the log for `ganger.open` and the commands, and return its path. `.zst` compresses it."""
+        return export_test_log(self, path)
 
     def _open_for_question(self) -> AbstractContextManager[Cluster]:
         """Open the log again, so that a question fills no cache of the State that is being tested."""

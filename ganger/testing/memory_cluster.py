@@ -1,7 +1,9 @@
 """A cluster in memory: admission, kubelet, controllers and scheduler, without a store."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from datetime import timedelta
 from itertools import count
+from pathlib import Path
 from typing import Any, Self
 
 import msgspec
@@ -15,16 +17,17 @@ from ganger.domain.queue.queue import Entity, LastOutcome
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.gpu.minimum import lacks_members
 from ganger.domain.state.gpu.timeouts import next_timeout, timeout_events
-from ganger.domain.state.pre_bind import binding_outcome_events
+from ganger.domain.state.pre_bind import binding_outcome_events, next_bind_deadline
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
-from ganger.testing.arguments import Manifests, as_flat_list, with_namespace
+from ganger.library.arguments import StrPath
+from ganger.testing.arguments import Manifests, as_flat_list, to_microseconds, with_namespace
 from ganger.testing.manifests import Manifest
 from ganger.testing.memory_log import MemoryLog
 from ganger.worker import kubelet, podgc
 from ganger.worker.batch import Batch, RequestOutcome
 from ganger.worker.controllers import manager
-from ganger.worker.cycle_worker import count_steps_until_livelock
+from ganger.worker.cycle_worker import count_steps_until_livelock, earliest_time
 from ganger.worker.object_views import as_admission_object, record_of
 
 
@@ -108,6 +111,32 @@ class MemoryCluster(MemoryLog):
     def settle(self) -> Self:
         """Let time pass until nothing more would happen. Raises Livelock if the steps do not end."""
         steps = count_steps_until_livelock(self.state)
+        while (due := self._do_due_work(steps)) is not None:
+            self.now = max(self.now, due)
+        return self
+
+    def run(self, seconds: float | timedelta) -> Self:
+        """Let the scheduler, the kubelet and the controllers work until `seconds` have passed."""
+        until = self.now + to_microseconds(seconds)
+        steps = count_steps_until_livelock(self.state)
+        while True:
+            progress = self._do_due_work(steps)
+            report = self.state.queue.next_incomplete_report_time(self.now)
+            due = earliest_time(progress, report, next_bind_deadline(self.state))
+            if due is None or due > until:
+                self.now = until
+                return self
+            if due > self.now:  # a timeout can repeat until the end, which is no livelock
+                self.now, steps = due, count_steps_until_livelock(self.state)
+
+    def export(self, path: StrPath) -> Path:
+        """Write the log for `ganger.open` and the commands, and return its path. `.zst` compresses it."""
+        from ganger.testing.log_files import export_test_log  # it imports this module
+
+        return export_test_log(self, path)
+
+    def _do_due_work(self, steps: Iterator[int]) -> int | None:
+        """Work without letting time pass. Return when more is due, which can be now; None if nothing is."""
         pod_gc = podgc.PodGC(None)
         while True:
             next(steps)
@@ -119,18 +148,13 @@ class MemoryCluster(MemoryLog):
                 self._append_as(podgc.ACTOR, batch.payloads, cause)
                 continue
             self.decide()
-            if self.controllers.has_work:
-                continue
-            moments = (
-                self.kubelet.next_due(self.state),
-                next_decision_time(self.state, self.now),
-                next_timeout(self.state),
-                pods_end_at,
-            )
-            due = min((moment for moment in moments if moment is not None), default=None)
-            if due is None:
-                return self
-            self.now = max(self.now, due)
+            if not self.controllers.has_work:
+                return earliest_time(
+                    self.kubelet.next_due(self.state),
+                    next_decision_time(self.state, self.now),
+                    next_timeout(self.state),
+                    pods_end_at,
+                )
 
     def _new_batch(self) -> Batch:
         return Batch(

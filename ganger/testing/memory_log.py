@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
+from datetime import timedelta
 from itertools import pairwise
 from typing import TYPE_CHECKING, NamedTuple, Self
 
@@ -11,7 +12,6 @@ from ganger.domain import events as ev
 from ganger.domain.cycle import decide
 from ganger.domain.events.envelope import SCHEDULER, Draft, canonical_json
 from ganger.domain.events.upcasters import encode_event_for_append
-from ganger.domain.kube.times import SECOND
 from ganger.domain.reducer import fold
 from ganger.domain.state.state import State
 from ganger.library.arguments import When
@@ -19,6 +19,7 @@ from ganger.library.cluster_questions import ClusterQuestions
 from ganger.questions.settings import DEFAULT_CLUSTER
 from ganger.store.append import EventBatch
 from ganger.store.log import EventLog
+from ganger.testing.arguments import to_microseconds
 from ganger.testing.manifests import Manifest, key_of
 from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
 from ganger.worker.cluster import Cluster
@@ -86,15 +87,18 @@ class MemoryLog(ClusterQuestions):
             return self
         first = self.state.position + 1
         actor = self._origins.get(first, _NO_ORIGIN).actor
-        events = [ev.Event(first + index, self.now, payload, actor) for index, payload in enumerate(payloads)]
+        events = [
+            ev.Event(position, self.now, payload, actor, batch=first)
+            for position, payload in enumerate(payloads, first)
+        ]
         self.batches.append(first)
         self.events += events
         fold(self.state, events)
         return self
 
-    def wait(self, seconds: int) -> Self:
-        """Let time pass."""
-        self.now += seconds * SECOND
+    def wait(self, seconds: float | timedelta) -> Self:
+        """Move the clock forward, and do nothing else."""
+        self.now += to_microseconds(seconds)
         return self
 
     def decide(self) -> Self:

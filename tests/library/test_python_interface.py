@@ -59,7 +59,8 @@ def incident():
     ],
 )
 def test_library_methods_return_the_same_json_as_cli_commands(ganger, incident, ask, words):
-    assert as_json(ask(incident)) == json.loads(ganger(*words.split(), str(INCIDENT), "-o", "json").out)
+    answer, printed = ask(incident), json.loads(ganger(*words.split(), str(INCIDENT), "-o", "json").out)
+    assert as_json(answer) == answer.to_dict() == printed
 
 
 def test_history_equals_http_api_history_and_has_typed_payloads(incident, ganger, folder):

@@ -4,10 +4,11 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from ganger.audit.periods.items import LifePeriod
+from ganger.domain.answers import ItemPage, JsonFields
 from ganger.interpreting.workloads.lives.ending import LifeState
 
 
-class PeriodItem(msgspec.Struct, frozen=True, kw_only=True):
+class PeriodItem(JsonFields, msgspec.Struct, frozen=True, kw_only=True):
     """The beginning of a period of a job, or the job's end."""
 
     position: int
@@ -26,7 +27,7 @@ class PeriodItem(msgspec.Struct, frozen=True, kw_only=True):
     """The period, as far as the log has it at the time of the request. None for the job's end."""
 
 
-class PeriodPage(msgspec.Struct, frozen=True, kw_only=True):
+class PeriodPage(ItemPage[PeriodItem], msgspec.Struct, frozen=True, kw_only=True):
     """A page of the periods of all jobs."""
 
     items: tuple[PeriodItem, ...]

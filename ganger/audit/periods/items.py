@@ -4,6 +4,7 @@ import enum
 
 import msgspec
 
+from ganger.domain.answers import JsonFields
 from ganger.interpreting.findings.finding import Outlook
 from ganger.interpreting.workloads.lives.ending import LifeState
 
@@ -17,7 +18,7 @@ class PeriodActivity(enum.StrEnum):
     IDLE = "idle"
 
 
-class PeriodCause(msgspec.Struct, frozen=True, kw_only=True):
+class PeriodCause(JsonFields, msgspec.Struct, frozen=True, kw_only=True):
     """What `why` says at the beginning of a period."""
 
     position: int
@@ -32,7 +33,7 @@ class PeriodCause(msgspec.Struct, frozen=True, kw_only=True):
     """One further fact of that finding, such as `n3 is cordoned`. Empty if the summary is enough."""
 
 
-class LifePeriod(msgspec.Struct, frozen=True, kw_only=True):
+class LifePeriod(JsonFields, msgspec.Struct, frozen=True, kw_only=True):
     """A time in which a job ran, was suspended, or waited with one cause and outlook."""
 
     activity: PeriodActivity
@@ -56,7 +57,7 @@ class LifePeriod(msgspec.Struct, frozen=True, kw_only=True):
     """False if the cause may have changed unnoticed in this period. The life's `notes` say why."""
 
 
-class Life(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+class Life(JsonFields, msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """How a job stands, and what it has done since its creation."""
 
     state: LifeState

@@ -7,6 +7,7 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from ganger.audit.periods.items import Life
+from ganger.domain.answers import ItemPage, JsonFields
 from ganger.domain.kube.phrase import Ref
 from ganger.interpreting.describing.figures import format_subject
 from ganger.interpreting.describing.shown_stop import ShownStop
@@ -51,7 +52,7 @@ class StoryLine(NamedTuple):
     text: str
 
 
-class StoryItem(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+class StoryItem(JsonFields, msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """One or more events that say the same."""
 
     position: int
@@ -90,7 +91,7 @@ class StoryItem(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
         return list(map(StoryLine, self.kinds, self.facts))
 
 
-class StoryPage(msgspec.Struct, frozen=True, kw_only=True, tag=True, tag_field="kind"):
+class StoryPage(ItemPage[StoryItem], msgspec.Struct, frozen=True, kw_only=True, tag=True, tag_field="kind"):
     """A page of a story."""
 
     summary: str | None = None

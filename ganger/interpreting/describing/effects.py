@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from ganger.domain import events as ev
+from ganger.domain.answers import JsonFields
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.objects import COMPOSITE, POD_GROUP, Group
@@ -26,7 +27,7 @@ from ganger.interpreting.describing.figures import format_subject
 _MOST_EQUAL_LINES: Final = 3
 
 
-class GroupQuorum(msgspec.Struct, frozen=True, kw_only=True):
+class GroupQuorum(JsonFields, msgspec.Struct, frozen=True, kw_only=True):
     """How many members a group needs and has. The members of a composite are the groups directly below it."""
 
     min_count: int
@@ -53,7 +54,7 @@ def read_quorum(state: State, group: Group) -> GroupQuorum:
     )
 
 
-class QueueAfter(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+class QueueAfter(JsonFields, msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """An entry of the scheduling queue after a step."""
 
     lane: str
@@ -69,7 +70,7 @@ class QueueAfter(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """Whether only a change brings another attempt. If so, `backoff` ends in `unschedulable`."""
 
 
-class QuorumAfter(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+class QuorumAfter(JsonFields, msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """The quorum of a group after a step. The members of a composite are the groups directly below it."""
 
     min_count: int
@@ -82,7 +83,7 @@ class QuorumAfter(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """Whether it has enough members."""
 
 
-class StepEffect(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+class StepEffect(JsonFields, msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """A group or single Pod whose entry in the queue, or whose quorum, a step has changed."""
 
     subject: str

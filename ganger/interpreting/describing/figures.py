@@ -11,6 +11,8 @@ from typing import Protocol
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from ganger.domain.answers import JsonFields
+
 FITS_NOW = "it fits now"
 """The first words of a finding for a Pod or gang that was unschedulable, but would fit now."""
 
@@ -44,7 +46,7 @@ class VerdictKind(enum.StrEnum):
     """It exists, and ganger does not place it: a node, a PriorityClass, a Pod of another scheduler."""
 
 
-class ExplanationPart(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+class ExplanationPart(JsonFields, msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """Base of all parts of an explanation."""
 
 

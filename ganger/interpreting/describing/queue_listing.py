@@ -6,6 +6,7 @@ from typing import Any
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from ganger.domain.answers import JsonFields
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import count_noun
@@ -20,7 +21,7 @@ BINDING = "binding"
 """The queue state of Pods that have their nodes, and wait for their volumes or devices."""
 
 
-class QueuedEntity(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+class QueuedEntity(JsonFields, msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """A group or single Pod in the scheduling queue."""
 
     entity: str

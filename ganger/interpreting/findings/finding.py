@@ -6,6 +6,7 @@ from typing import Final
 
 import msgspec
 
+from ganger.domain.answers import JsonFields
 from ganger.domain.kube.phrase import ForExisting, Phrase, Ref, join_phrases, refs_in
 from ganger.interpreting.findings.codes import NOT_READ, Code, Trait, codes_with
 from ganger.interpreting.findings.commands import Command
@@ -89,7 +90,7 @@ class Quoted(msgspec.Struct, frozen=True, kw_only=True):
     last: int
 
 
-class Loss(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+class Loss(JsonFields, msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """What a job loses by a remedy."""
 
     subject: str

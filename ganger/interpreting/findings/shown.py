@@ -4,6 +4,7 @@ from collections.abc import Iterable
 
 import msgspec
 
+from ganger.domain.answers import JsonFields
 from ganger.domain.kube.phrase import Audience, Ref, refs_in
 from ganger.domain.kube.resources import PODS
 from ganger.domain.kube.times import rfc3339
@@ -14,7 +15,7 @@ from ganger.interpreting.findings.shortage import Horizon, NodeShortage, Shortag
 from ganger.interpreting.findings.shortage_resources import is_unlisted
 
 
-class ShownQuote(msgspec.Struct, frozen=True, kw_only=True):
+class ShownQuote(JsonFields, msgspec.Struct, frozen=True, kw_only=True):
     """What another program said, in its own words."""
 
     by: str
@@ -49,7 +50,7 @@ class ShownWarning(ShownQuote, frozen=True, kw_only=True):
         )
 
 
-class ShownShortage(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+class ShownShortage(JsonFields, msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """The first count by which a job lacks room. Under a topology constraint, it is for the best domain."""
 
     resource: str
@@ -70,7 +71,7 @@ class ShownShortage(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     right labels or without a taint. Left out without `groups`."""
 
 
-class ShownFinding(msgspec.Struct, Coded, frozen=True, kw_only=True):
+class ShownFinding(JsonFields, msgspec.Struct, Coded, frozen=True, kw_only=True):
     """A finding in words: what keeps a job from starting at one stage of its way."""
 
     stage: Stage
@@ -110,7 +111,7 @@ class ShownFinding(msgspec.Struct, Coded, frozen=True, kw_only=True):
         return tuple(clause for clause in self.clauses if clause != self.summary)
 
 
-class JobCounts(msgspec.Struct, frozen=True, kw_only=True):
+class JobCounts(JsonFields, msgspec.Struct, frozen=True, kw_only=True):
     """A job and the numbers of its Pods."""
 
     kind: str
@@ -135,7 +136,7 @@ class JobCounts(msgspec.Struct, frozen=True, kw_only=True):
         return f"{self.kind}/{self.namespace}/{self.name}"
 
 
-class ShownAdmission(msgspec.Struct, frozen=True, kw_only=True):
+class ShownAdmission(JsonFields, msgspec.Struct, frozen=True, kw_only=True):
     """What Kueue would do with a Workload now."""
 
     outcome: str

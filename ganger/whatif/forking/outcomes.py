@@ -8,6 +8,7 @@ from msgspec import UNSET, UnsetType
 
 from ganger.advising.unmodelled_reasons import unmodelled_reasons_for_pods
 from ganger.advising.unread_kinds import unread_kinds_needed_by
+from ganger.domain.answers import JsonFields
 from ganger.domain.events import (
     AGREES,
     Event,
@@ -36,7 +37,7 @@ CANNOT_TELL = "CannotTell"
 """The verdict for Pods that got nodes in a fork although their own scheduler may refuse them."""
 
 
-class WhatIfPart(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+class WhatIfPart(JsonFields, msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """Base of all parts of an answer. Times are RFC 3339 with microseconds."""
 
 
