@@ -26,7 +26,7 @@ def as_flat_list(manifests: Manifests) -> list[Any]:
 
 def to_microseconds(seconds: float | timedelta) -> int:
     """Return a duration in the whole microseconds of a log. Raises GangerError for any other value."""
-    number = seconds.total_seconds() if isinstance(seconds, timedelta) else seconds
+    number: object = seconds.total_seconds() if isinstance(seconds, timedelta) else seconds
     if not isinstance(number, int | float) or not 0 <= number < inf:
         raise CannotDo(f"seconds: {seconds!r} must be a number or a timedelta, finite and at least 0")
     return round(number * SECOND)

@@ -89,7 +89,7 @@ class MachineCluster(Cluster, ClusterQuestions):
 
     def export(self, path: StrPath) -> Path:
         """Write the log for `ganger.open` and the commands, and return its path. `.zst` compresses it."""
-        return export_test_log(self, path)
+        return export_test_log(self.log, path)
 
     def _open_for_question(self) -> AbstractContextManager[Cluster]:
         """Open the log again, so that a question fills no cache of the State that is being tested."""

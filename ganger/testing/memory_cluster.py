@@ -131,9 +131,10 @@ class MemoryCluster(MemoryLog):
 
     def export(self, path: StrPath) -> Path:
         """Write the log for `ganger.open` and the commands, and return its path. `.zst` compresses it."""
-        from ganger.testing.log_files import export_test_log  # it imports this module
+        from ganger.testing.log_files import export_test_log  # the store is slow to import
 
-        return export_test_log(self, path)
+        with self._open_for_question() as cluster:
+            return export_test_log(cluster.log, path)
 
     def _do_due_work(self, steps: Iterator[int]) -> int | None:
         """Work without letting time pass. Return when more is due, which can be now; None if nothing is."""
