@@ -70,6 +70,7 @@ def simulate(
 ) -> SimulationSummary:
     """Simulate a trace in an empty cluster until its last job ends. `nodes` limits the node count.
 
+    The trace must have valid names, as `with_valid_names` gives them.
     Jobs arrive `speedup` times as fast as in the trace and run as long as there. Raises a GangerError if the
     cluster has events.
     """

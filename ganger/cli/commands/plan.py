@@ -13,11 +13,11 @@ import click
 
 from ganger.cli import options
 from ganger.cli.console import current_screen, print_json, print_text
+from ganger.cli.node_resources import node_option
 from ganger.cli.options import MomentParam, pass_settings
 from ganger.cli.policies import read_scheduler_config
 from ganger.domain.default_configuration import default_policy_config
 from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER, POLICIES
-from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.times import UNITS_WITH_DAYS, parse_duration_nanos
 from ganger.questions.errors import CannotDo
 from ganger.questions.moments import parse_moment_option
@@ -29,37 +29,6 @@ if TYPE_CHECKING:
     from ganger.plan.goal import WaitGoal
     from ganger.plan.load import Load
     from ganger.plan.plan import CapacityPlan, RunName, UnchangedCluster
-
-_RESOURCES = {"gpu": "nvidia.com/gpu", "cpu": "cpu", "memory": "memory"}
-_MIN_MEMORY = 1 << 20
-_MAX_AMOUNTS = {"gpu": 10**6, "cpu": 10**6, "memory": 1 << 50}
-
-
-class NodeResourcesParam(click.ParamType[dict[str, str]]):
-    """An option such as `gpu=8,cpu=96`, parsed to quantities by resource name."""
-
-    name = "gpu=N,cpu=N,memory=SIZE"
-
-    def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> dict[str, str]:
-        has: dict[str, str] = {}
-        for part in value.split(","):
-            name, _, text = (each.strip() for each in part.partition("="))
-            if name not in _RESOURCES or _RESOURCES[name] in has:
-                self.fail(
-                    f"{part!r} must be gpu, cpu or memory, each once, as in gpu=8,cpu=96,memory=1Ti",
-                    param,
-                    ctx,
-                )
-            try:
-                amount = parse_quantity(text)
-            except ValueError:
-                amount = Fraction(-1)
-            if not 0 <= amount <= _MAX_AMOUNTS[name] or (name == "gpu" and amount.denominator > 1):
-                self.fail(f"{part!r} must have an amount as in gpu=8,cpu=96,memory=1Ti", param, ctx)
-            if name == "memory" and amount < _MIN_MEMORY:
-                self.fail(f"{part!r} must have a unit, such as Gi or Ti", param, ctx)
-            has[_RESOURCES[name]] = text
-        return has
 
 
 class FactorParam(click.ParamType[Fraction]):
@@ -108,9 +77,7 @@ class _GoalParam(click.ParamType["WaitGoal"]):
     metavar="N",
     help="Run with N nodes; can be repeated.",
 )
-@click.option(
-    "--node", type=NodeResourcesParam(), help="The resources of each node, for a trace that lists no nodes."
-)
+@node_option
 @click.option("--like", metavar="NODE", help="Vary only the number of nodes that are like NODE.")
 @click.option(
     "--goal",

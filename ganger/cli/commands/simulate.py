@@ -1,12 +1,15 @@
 """`ganger simulate`."""
 
+import json
 import shlex
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
 
 from ganger.cli import options
+from ganger.cli.node_resources import node_option
 from ganger.cli.options import pass_settings
 from ganger.cli.policies import policy_options
 from ganger.questions.errors import CannotDo
@@ -15,11 +18,18 @@ from ganger.questions.settings import Settings
 
 if TYPE_CHECKING:
     from ganger.domain.events import SchedulerConfigured
+    from ganger.simulate.traces import Trace
 
 
 @click.command()
 @click.argument("trace", type=click.Path(path_type=Path))
-@click.option("--nodes", type=options.WholeNumber(1), metavar="N", help="Use only the first N nodes.")
+@click.option(
+    "--nodes",
+    type=options.WholeNumber(1),
+    metavar="N",
+    help="Use only the first N nodes, or N nodes like --node.",
+)
+@node_option
 @click.option(
     "--speedup",
     type=options.WholeNumber(1),
@@ -31,24 +41,32 @@ if TYPE_CHECKING:
 @policy_options
 @pass_settings
 def command(
-    settings: Settings, trace: Path, nodes: int | None, speedup: int, config: "SchedulerConfigured | None"
+    settings: Settings,
+    trace: Path,
+    nodes: int | None,
+    node: dict[str, str] | None,
+    speedup: int,
+    config: "SchedulerConfigured | None",
 ) -> None:
     """Run a trace of jobs on a new simulated cluster, and keep its log in the store.
 
-    TRACE is a folder with nodes.csv and jobs.csv. The jobs run in virtual time, by default under the policy
-    kube-scheduler. Afterwards, `queue`, `why`, `history` and `replay` show what happened.
+    TRACE is a folder with nodes.csv and jobs.csv. With --node, it is jobs.csv alone or a log of sacct. The
+    jobs run in virtual time, by default under the policy kube-scheduler. Afterwards, `queue`, `why`,
+    `history` and `replay` show what happened.
     """
     from ganger.cli.text.simulation import summary_lines
     from ganger.questions.open_cluster import create_cluster_atomically, open_for_writing
     from ganger.simulate.simulate import require_empty_cluster, simulate
     from ganger.simulate.traces import NAMESPACE, read_trace
+    from ganger.simulate.valid_names import with_valid_names
     from ganger.worker.clocks import VirtualClock
 
     read = read_trace(trace)
-    if not read.nodes:
-        raise CannotDo(
-            f"{trace} has no nodes: name a folder with nodes.csv and jobs.csv, or use `ganger plan --node`"
-        )
+    if node is None and not read.nodes:
+        raise CannotDo(f"{trace} has no nodes: describe one, as in --node gpu=8,cpu=96,memory=1Ti")
+    if node is not None and read.nodes:
+        raise CannotDo(f"{trace} has its own nodes: leave out --node")
+    read = with_valid_names(read if node is None else _with_made_nodes(read, node, nodes, speedup))
     clock = VirtualClock(0)
     with open_for_writing(settings) as stored:  # before the long run
         require_empty_cluster(stored)
@@ -63,3 +81,13 @@ def command(
         name = shlex.join([name] if namespace == NAMESPACE else [name, "-n", namespace])
         at = "" if summary.first_rejection is None else f" --at {summary.first_rejection}"
         print_note(f"Try: `ganger why {kind}/{name}{at}`, `ganger history {kind} {name}`, `ganger replay`")
+
+
+def _with_made_nodes(trace: "Trace", has: dict[str, str], count: int | None, speedup: int) -> "Trace":
+    """Give a trace `count` nodes as `plan` makes them; by default enough for its peak demand."""
+    from ganger.plan.load import load_of_trace
+    from ganger.plan.node_pool import default_node_pool, nodes_with_resized_pool, with_generated_nodes
+
+    load = with_generated_nodes(load_of_trace(trace).with_speedup(speedup), has, count)
+    made = nodes_with_resized_pool(load, default_node_pool(load), count or len(load.nodes))
+    return replace(trace, nodes=tuple(json.loads(each.manifest) for each in made))
