@@ -32,7 +32,7 @@ from ganger.store.log import PAGE
 from ganger.store.page_size import split_into_pages, take_page
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import (
-    SystemClass,
+    BuiltInObject,
     Visible,
     pdb_statuses_of,
     shown_nominated_node,
@@ -293,7 +293,7 @@ class Lister:
         """Yield records with their manifests' sizes. One more than `limit` mostly shows if a page follows."""
         length = MANIFESTS_AT_A_TIME if limit is None else min(limit + 1, PAGE)
         while run := records[start : start + length]:
-            stored = (each.manifest for each in run if not isinstance(each, SystemClass))
+            stored = (each.manifest for each in run if not isinstance(each, BuiltInObject))
             yield run, self._cluster.log.line_sizes(stored)
             start, length = start + length, MANIFESTS_AT_A_TIME
 
@@ -309,12 +309,12 @@ class Lister:
 
     def _version_of(self, record: Visible, field: str) -> Hashable:
         """Return the key under which the value of a field is remembered until the object changes."""
-        manifest = record.key if isinstance(record, SystemClass) else record.manifest
+        manifest = record.key if isinstance(record, BuiltInObject) else record.manifest
         return self._cluster.log, manifest, record.revision, field
 
 
 def _size_in(sizes: Mapping[int, int], record: Visible) -> int:
-    return 0 if isinstance(record, SystemClass) else sizes[record.manifest]
+    return 0 if isinstance(record, BuiltInObject) else sizes[record.manifest]
 
 
 def _field_in_record(record: Visible, field: str) -> str | None:

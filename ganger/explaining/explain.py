@@ -69,12 +69,13 @@ def explain(
             return _explain_unscheduled_kind(question, kind, state.other_objects[kind][key])
 
 
-def explain_system_priority_class(state: State, name: str, body: Mapping[str, Any], *, now: int) -> Analysis:
+def explain_built_in_object(state: State, name: str, body: Mapping[str, Any], *, now: int) -> Analysis:
+    gives = f"it gives priority {body['value']}; " if "value" in body else ""
     return Analysis(
-        object=build_object_ref("PriorityClass", name, body["metadata"]["uid"]),
+        object=build_object_ref(body["kind"], name, body["metadata"]["uid"]),
         at=LogMoment(position=state.position, time=rfc3339_micro(now)),
         verdict=VerdictKind.PRESENT,
-        note=f"it gives priority {body['value']}; every cluster has it",
+        note=f"{gives}every cluster has it",
     )
 
 

@@ -16,7 +16,7 @@ from ganger.domain.state.state import State
 from ganger.store.page_size import size_of_event, take_page
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import (
-    SystemClass,
+    BuiltInObject,
     Visible,
     as_api_object,
     pdb_statuses_of,
@@ -111,7 +111,7 @@ def _manifest_positions(steps: Iterable[RecordChange]) -> set[int]:
         side.record.manifest
         for step in steps
         for side in step.existing_versions()
-        if not isinstance(side.record, SystemClass)
+        if not isinstance(side.record, BuiltInObject)
     }
 
 

@@ -128,7 +128,7 @@ def _restore_object(
         return restore_foreign_gang(state, record, manifest, verdicts)
     if isinstance(record, Pod) and not state.is_observe_only:
         record = _with_condition_of_gate(state, record)
-    restored = as_api_object(record, manifest)
+    restored = as_api_object(record, manifest, is_real=True)
     del restored["metadata"]["resourceVersion"]
     if version := alpha_version_of(manifest["metadata"].get("annotations")):
         if version == V1ALPHA1 and isinstance(record, Group):

@@ -26,7 +26,7 @@ from ganger.testing.manifests import Manifest
 from ganger.testing.memory_log import MemoryLog
 from ganger.worker import kubelet, podgc
 from ganger.worker.batch import Batch, RequestOutcome
-from ganger.worker.controllers import manager
+from ganger.worker.controllers import manager, namespaces
 from ganger.worker.cycle_worker import count_steps_until_livelock, earliest_time
 from ganger.worker.object_views import as_admission_object, record_of
 
@@ -86,6 +86,8 @@ class MemoryCluster(MemoryLog):
 
     def run_kubelet_and_controllers(self) -> Self:
         steps = count_steps_until_livelock(self.state)
+        namespaces.empty_due_namespaces(self.state, batch := self._new_batch())
+        self._append_as(manager.ACTOR, batch.payloads)
         while (due := self.kubelet.next_due(self.state)) is not None and due <= self.now:
             next(steps)
             batch = self._new_batch()
@@ -154,6 +156,7 @@ class MemoryCluster(MemoryLog):
                     self.kubelet.next_due(self.state),
                     next_decision_time(self.state, self.now),
                     next_timeout(self.state),
+                    namespaces.next_emptying_time(self.state),
                     pods_end_at,
                 )
 

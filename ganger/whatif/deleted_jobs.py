@@ -40,7 +40,7 @@ def delete_from_fork(cluster: Cluster, targets: Iterable[tuple[Kind, str]]) -> l
     objects: list[tuple[Kind, str]] = []
     outcomes: list[RequestOutcome] = []
     for kind, key in dict.fromkeys(targets):
-        if kind is NAMESPACE and cluster.state.observed is not None:  # a simulated one retains its objects
+        if kind is NAMESPACE and cluster.state.observed is not None:  # else a controller empties it
             outcomes += _delete_jobs(cluster, all_jobs(cluster, cluster.state, key))
             _delete_groups_in(cluster, key)
         if find_recorded_kind(kind.name) is not None:

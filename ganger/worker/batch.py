@@ -8,7 +8,16 @@ import msgspec
 
 from ganger.domain import events as ev
 from ganger.domain.events.envelope import canonical_json
-from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, PRIORITY_CLASS, WORKLOAD, Kind
+from ganger.domain.kube.kinds import (
+    COMPOSITE_POD_GROUP,
+    KINDS,
+    NAMESPACE,
+    POD,
+    POD_GROUP,
+    PRIORITY_CLASS,
+    WORKLOAD,
+    Kind,
+)
 from ganger.domain.kube.profile import GANGER_SCHEDULER
 from ganger.domain.kube.version_rules import ClusterVersion
 from ganger.domain.objects import TERMINAL_PHASES, Group, Pod, PriorityClassFacts
@@ -39,6 +48,9 @@ if TYPE_CHECKING:
     from ganger.interpreting.admission.configuration.read import ParsedConfiguration
 
 Result = TypeVar("Result")
+
+NAMESPACE_FINALIZER = "kubernetes"
+"""Keeps a deleted Namespace until it is empty."""
 
 _STANDS_FOR_LABELS = f"it is derived from the labels {GANG_NAME} and {GANG_MINIMUM} of its Pods"
 
@@ -152,6 +164,15 @@ class Batch:
         }
         return [key for key in exists if exists[key]]
 
+    def has_objects_in(self, namespace: str) -> bool:
+        keys = (key for kind in KINDS if kind.namespaced for key in self.keys_of(kind.name))
+        return any(key.startswith(f"{namespace}/") for key in keys)
+
+    def is_terminating_namespace(self, name: str) -> bool:
+        """Whether an earlier batch has deleted this Namespace of a simulated cluster, and it still exists."""
+        record = self._state.other_objects.get(NAMESPACE.name, {}).get(name)
+        return record is not None and record.deletion is not None and self._state.observed is None
+
     def kubernetes_version(self) -> ClusterVersion:
         return self._state.kubernetes_version
 
@@ -244,10 +265,20 @@ class Batch:
     def apply(self, given: ManifestOrModel, *, namespace: str | None) -> RequestOutcome:
         """Create an object or update it by its whole manifest."""
         manifest = as_manifest(given)
+        self._make_room_for_default_namespace(manifest)
         self._free_name_for_pod_group(manifest, namespace)
         return self.add_admitted_object(
             admit.apply(self, manifest, namespace=namespace, now=self.now, uid=self._new_uid())
         )
+
+    def _make_room_for_default_namespace(self, manifest: Mapping[str, Any]) -> None:
+        """Let a manifest replace the built-in Namespace. One from another cluster has another uid."""
+        match manifest:
+            case {"kind": NAMESPACE.name, "metadata": {"name": str(name)}}:
+                if name == DEFAULT_NAMESPACE and record_of(self._state, NAMESPACE.name, name) is None:
+                    self._changed.setdefault((NAMESPACE.name, name), None)
+            case _:
+                pass
 
     def configure(self, document: Mapping[str, Any]) -> RequestOutcome:
         """Configure the scheduler by a whole KubeSchedulerConfiguration. Raises Invalid, BadRequest."""
@@ -275,7 +306,20 @@ class Batch:
         """Delete an object as a user would, respecting finalizers and the grace period."""
         if kind is POD_GROUP and (outcome := self._outcome_of_deleting_labelled_gang(key)) is not None:
             return outcome
+        if kind is NAMESPACE and self._state.observed is None:
+            self._keep_namespace_until_empty(key)
         return self._add_removal(delete(self, kind, key, now=self.now, grace=grace))
+
+    def _keep_namespace_until_empty(self, name: str) -> None:
+        """Add the finalizer to a Namespace that has objects. Raises Forbidden for `default`."""
+        if name == DEFAULT_NAMESPACE:
+            raise forbidden_error(NAMESPACE, name, "this namespace may not be deleted")
+        stored = self.get(NAMESPACE.name, name)
+        if stored is not None and self.has_objects_in(name):
+            finalizers = dict.fromkeys((*(stored["metadata"].get("finalizers") or ()), NAMESPACE_FINALIZER))
+            metadata = {**stored["metadata"], "finalizers": list(finalizers)}
+            marked = {**stored, "metadata": metadata, "status": {"phase": "Terminating"}}
+            self.replace_without_admission(NAMESPACE, name, marked)
 
     def delete_all(self, targets: Iterable[tuple[Kind, str]], *, grace: int | None) -> list[RequestOutcome]:
         """Delete objects in order. A labelled gang is answered last, since it may go with later Pods."""
@@ -396,9 +440,13 @@ class Batch:
         kind, key = admitted.kind, admitted.key
         if admitted.gone:
             return self._add_removal(Removal(kind=kind, key=key, object=None))
+        namespace, _, name = key.partition("/")
+        if admitted.change == "created" and kind.namespaced and self.is_terminating_namespace(namespace):
+            why = f"unable to create new content in namespace {namespace} because it is being terminated"
+            raise forbidden_error(kind, name, why)
         if admitted.change != "unchanged":
             if kind is POD_GROUP and self.is_labelled_gang(key):
-                raise forbidden_error(kind, key.partition("/")[2], f"{_STANDS_FOR_LABELS}: change the labels")
+                raise forbidden_error(kind, name, f"{_STANDS_FOR_LABELS}: change the labels")
             # The PodGroups that the object needs come first in the log, so that a replay finds them.
             for group in list(pod_groups_to_apply(self, kind, admitted.object)):
                 self.apply(group, namespace=None)

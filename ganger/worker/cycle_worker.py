@@ -23,7 +23,7 @@ from ganger.store.fair_lock import FairLock
 from ganger.worker import kubelet, podgc
 from ganger.worker.clocks import Clock, VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.controllers import manager
+from ganger.worker.controllers import manager, namespaces
 
 if TYPE_CHECKING:
     from ganger.worker.batch import Batch
@@ -206,6 +206,7 @@ class Worker(Decider):
             _Component(podgc.ACTOR, self._next_pod_gc_time, self._run_pod_gc),
             _Component(manager.ACTOR, lambda: 0 if self._controllers.has_work else None, self._reconcile),
             _Component(manager.ACTOR, lambda: next_bind_deadline(cluster.state), self._expire_assumed_pods),
+            _Component(manager.ACTOR, self._next_emptying_time, self._empty_namespaces),
         )
         self._timeouts = _Component(SCHEDULER, self._next_timeout, self._log_timeouts)
         self._waiting_since: float | None = None
@@ -259,7 +260,8 @@ class Worker(Decider):
         if self._controllers.has_work:
             return 0
         acts, ends = self._kubelet.next_due(self.cluster.state), self._next_pod_gc_time()
-        return earliest_time(acts, ends, self.next_decision_time() if self.limits.decisions else None)
+        decides = self.next_decision_time() if self.limits.decisions else None
+        return earliest_time(acts, ends, self._next_emptying_time(), decides)
 
     def advance(self, clock: VirtualClock, until: int) -> None:
         """Do everything that is due up to `until`, and set the clock to `until`."""
@@ -345,6 +347,12 @@ class Worker(Decider):
 
     def _reconcile(self, batch: "Batch") -> None:
         self._controllers.reconcile_next(self.cluster.state, batch)
+
+    def _next_emptying_time(self) -> int | None:
+        return namespaces.next_emptying_time(self.cluster.state)
+
+    def _empty_namespaces(self, batch: "Batch") -> None:
+        namespaces.empty_due_namespaces(self.cluster.state, batch)
 
     def _expire_assumed_pods(self, batch: "Batch") -> None:
         """Give up on the assumed Pods that have waited for too long."""

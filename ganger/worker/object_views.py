@@ -8,7 +8,8 @@ from msgspec import UNSET
 
 from ganger.domain.errors import CorruptLog, Expired
 from ganger.domain.events import Added, Deletion, Event, PodAdded, PodUpdated, Updated
-from ganger.domain.kube.kinds import PRIORITY_CLASS, Kind
+from ganger.domain.kube.kinds import NAMESPACE, PRIORITY_CLASS, Kind
+from ganger.domain.kube.pod_affinity import NAME_LABEL
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.nodes.plugins.claims.extended_resources import extended_claim_status
 from ganger.domain.objects import Group, NodeRecord, Pod, StatusCondition, StoredObject
@@ -17,38 +18,49 @@ from ganger.domain.state.conditions import with_current_condition
 from ganger.domain.state.gating import is_in_gang_of_its_label
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import MANIFESTS_AT_A_TIME
+from ganger.interpreting.admission.api_types.meta import DEFAULT_NAMESPACE
 from ganger.interpreting.admission.priority import SYSTEM_CLASSES, SYSTEM_DESCRIPTIONS
 from ganger.worker.folded_log import FoldedLog
 
 Record = Pod | Group | NodeRecord | StoredObject
 
 
-class SystemClass(msgspec.Struct, frozen=True):
-    """A built-in PriorityClass, such as system-node-critical. It is in the log only if it was changed."""
+class BuiltInObject(msgspec.Struct, frozen=True):
+    """A system PriorityClass, or the Namespace `default`. It is in the log only if it was changed."""
 
+    kind: str
     key: str
     revision: ClassVar[int] = 1
     deletion: ClassVar[None] = None
 
     @property
     def body(self) -> dict[str, Any]:
+        metadata = {"name": self.key, "uid": _BUILT_IN_UIDS[self.key]}
+        if self.kind == NAMESPACE.name:
+            return {
+                "apiVersion": NAMESPACE.api_version,
+                "kind": NAMESPACE.name,
+                "metadata": {**metadata, "labels": {NAME_LABEL: self.key}},
+                "status": {"phase": "Active"},
+            }
         facts = SYSTEM_CLASSES[self.key]
         return {
             "apiVersion": PRIORITY_CLASS.api_version,
             "kind": PRIORITY_CLASS.name,
-            "metadata": {"name": self.key, "uid": _SYSTEM_UIDS[self.key]},
+            "metadata": metadata,
             "value": facts.value,
             "description": SYSTEM_DESCRIPTIONS[self.key],
             "preemptionPolicy": facts.preemption_policy,
         }
 
 
-_SYSTEM_UIDS = {
+_BUILT_IN_UIDS = {
     "system-cluster-critical": "2cd1a7d2-5b6b-5c60-9a4f-0d4c7f3b8e01",
     "system-node-critical": "2cd1a7d2-5b6b-5c60-9a4f-0d4c7f3b8e02",
+    DEFAULT_NAMESPACE: "2cd1a7d2-5b6b-5c60-9a4f-0d4c7f3b8e03",
 }
 
-Visible = Record | SystemClass
+Visible = Record | BuiltInObject
 """The record of an object that can be read."""
 
 
@@ -83,7 +95,7 @@ class ObjectViews(FoldedLog):
         record = visible_record_of(then, kind.name, key)
         if record is None:
             return None
-        manifest = record.body if isinstance(record, SystemClass) else self.manifest_at(record.manifest)
+        manifest = record.body if isinstance(record, BuiltInObject) else self.manifest_at(record.manifest)
         count = pdb_statuses_of(then, kind.name, [key]).get(key)
         return as_api_object(
             self.record_as_of(record, state, now), manifest, count, is_real=then.observed is not None
@@ -126,10 +138,10 @@ class ObjectViews(FoldedLog):
         for start in range(0, len(records), MANIFESTS_AT_A_TIME):
             page = records[start : start + MANIFESTS_AT_A_TIME]
             manifests = self.manifests_at(
-                [record.manifest for record in page if not isinstance(record, SystemClass)]
+                [record.manifest for record in page if not isinstance(record, BuiltInObject)]
             )
             for record in page:
-                manifest = record.body if isinstance(record, SystemClass) else manifests[record.manifest]
+                manifest = record.body if isinstance(record, BuiltInObject) else manifests[record.manifest]
                 yield as_api_object(record, manifest, counts.get(record.key), is_real=is_real)
 
 
@@ -155,24 +167,30 @@ def record_of(state: State, kind: str, key: str) -> Record | None:
 
 
 def visible_record_of(state: State, kind: str, key: str) -> Visible | None:
-    """Like `record_of`, including the PriorityClasses that every cluster has."""
+    """Like `record_of`, including the objects that every cluster has."""
     record = record_of(state, kind, key)
-    if record is None and kind == PRIORITY_CLASS.name and key in SYSTEM_CLASSES:
-        return SystemClass(key)
+    if record is None and key in _built_in_keys(state, kind):
+        return BuiltInObject(kind, key)
     return record
+
+
+def _built_in_keys(state: State, kind: str) -> Collection[str]:
+    """A real cluster's Namespace `default` is shown only if it was read, since it can have any labels."""
+    if kind == NAMESPACE.name and state.observed is None:
+        return (DEFAULT_NAMESPACE,)
+    return SYSTEM_CLASSES if kind == PRIORITY_CLASS.name else ()
 
 
 def stored_manifest_of(record: Visible, manifest_at: Callable[[int], Mapping[str, Any]]) -> Mapping[str, Any]:
     """The whole object as last written; `manifest_at` reads the manifest at a position of the log."""
-    return record.body if isinstance(record, SystemClass) else manifest_at(record.manifest)
+    return record.body if isinstance(record, BuiltInObject) else manifest_at(record.manifest)
 
 
 def visible_records_of(state: State, kind: str) -> Mapping[str, Visible]:
     """All objects of a kind that can be read, by key, oldest first."""
     records = records_of(state, kind)
-    if kind != PRIORITY_CLASS.name:
-        return records
-    return {**{name: SystemClass(name) for name in SYSTEM_CLASSES}, **records}
+    built_in = {key: BuiltInObject(kind, key) for key in _built_in_keys(state, kind)}
+    return {**built_in, **records} if built_in else records
 
 
 def pdb_statuses_of(state: State, kind: str, keys: Iterable[str]) -> dict[str, BudgetCounts]:
@@ -229,6 +247,7 @@ def as_api_object(
 
     The gangs of other systems are shown as PodGroups, so their Pods get a `schedulingGroup`. Unless the
     cluster `is_real`, the Pods of a labelled gang get none: applied again, they must form the same gang.
+    A simulated Pod is `Ready` while it runs.
 
     `count` is the computed status of a PodDisruptionBudget without a status.
     """
@@ -248,6 +267,8 @@ def as_api_object(
         others = [each for each in status.get("conditions", ()) if each.get("type") not in types]
         if ours:
             status["conditions"] = [*others, *ours]
+        if not is_real:
+            _show_readiness(record, shown)
     elif isinstance(record, Group) and (conditions := _group_conditions(record)):
         shown["status"] = {**shown.get("status", {}), "conditions": conditions}
     elif count is not None:
@@ -275,6 +296,21 @@ def _pod_conditions(pod: Pod) -> list[dict[str, Any]]:
     if pod.disruption is not None:
         conditions.append(_render_condition("DisruptionTarget", pod.disruption))
     return conditions
+
+
+def _show_readiness(pod: Pod, shown: dict[str, Any]) -> None:
+    """Make a running Pod `Ready`, unless a client has set that condition or a readiness gate is not met."""
+    status = shown["status"]
+    conditions = status.get("conditions") or ()
+    values = {each.get("type"): each.get("status") for each in conditions}
+    if pod.terminal and values.get("Ready") == "True":
+        status["conditions"] = [each for each in conditions if each.get("type") != "Ready"]
+    elif pod.phase == "Running" and "Ready" not in values:
+        met = [{"conditionType": kind} for kind, value in values.items() if value == "True"]
+        if all(gate in met for gate in shown["spec"].get("readinessGates") or ()):
+            since = status.get("startTime") or shown["metadata"].get("creationTimestamp")
+            ready = {"type": "Ready", "status": "True", "lastTransitionTime": since}
+            status["conditions"] = [*conditions, ready]
 
 
 def _group_conditions(group: Group) -> list[dict[str, Any]]:

@@ -166,7 +166,7 @@ def test_get_at_accepts_a_position_a_time_or_an_age(
             ["pods", "-n", "empty", "-l", "app=x"], "No resources found in empty namespace.", id="labels"
         ),
         pytest.param(["pods", "-A", "-l", "app=x"], "No resources found", id="anywhere"),
-        pytest.param(["ns"], "No resources found", id="cluster-wide"),
+        pytest.param(["pv"], "No resources found", id="cluster-wide"),
     ],
 )
 def test_get_without_matches_prints_no_resources_found_and_exits_0(

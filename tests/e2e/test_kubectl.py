@@ -116,6 +116,18 @@ def test_kubectl_apply_wait_watch_and_delete_work_for_a_gang(kubectl: Kubectl) -
     assert kubectl("get pods") == "No resources found in default namespace."
 
 
+def test_kubectl_waits_for_a_ready_pod_and_deletes_its_namespace(kubectl: Kubectl) -> None:
+    assert kubectl("get namespace default -o jsonpath={.status.phase}") == "Active"
+    team = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "team"}}
+    kubectl.write("team.yaml", team, node("t1"), pod("p", namespace="team"))
+    for deletion in ("delete -f team.yaml", "delete namespace team"):
+        kubectl("apply -f team.yaml")
+        assert kubectl("wait pod/p -n team --for=condition=Ready") == "pod/p condition met"
+        kubectl(deletion)
+        assert kubectl("get pods -n team") == "No resources found in team namespace."
+    kubectl("delete node t1")
+
+
 def test_kubectl_cordon_taint_edit_patch_and_replace_update_objects(kubectl: Kubectl) -> None:
     kubectl.write("m.yaml", node("m1"), pod("q"))
     kubectl("create -f m.yaml")

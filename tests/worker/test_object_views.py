@@ -61,7 +61,8 @@ def test_running_pod_is_shown_with_node_start_time_and_condition() -> None:
         "phase": "Running",
         "startTime": "2026-01-01T00:00:07Z",
         "conditions": [
-            {"type": "PodScheduled", "status": "True", "lastTransitionTime": "2026-01-01T00:00:07Z"}
+            {"type": "PodScheduled", "status": "True", "lastTransitionTime": "2026-01-01T00:00:07Z"},
+            {"type": "Ready", "status": "True", "lastTransitionTime": "2026-01-01T00:00:07Z"},
         ],
     }
 

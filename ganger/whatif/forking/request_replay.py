@@ -178,7 +178,10 @@ def _replay_deletion(
     kind = kind_named(ev.kind_of(request))
     if record_of(state, kind.name, request.key) is None:
         return False
-    batch.delete(kind, request.key, grace=grace if kind is POD else None)
+    if isinstance(request, ev.NamespaceDeleted):  # the log has the deletion of each object that went with it
+        batch.remove(kind, request.key)
+    else:
+        batch.delete(kind, request.key, grace=grace if kind is POD else None)
     return True
 
 

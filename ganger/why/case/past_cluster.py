@@ -26,8 +26,8 @@ from ganger.explaining.detail_levels import (
 )
 from ganger.explaining.explain import (
     explain,
+    explain_built_in_object,
     explain_deleted,
-    explain_system_priority_class,
     last_attempt_position,
 )
 from ganger.explaining.question import Binding, Evicted, build_object_ref
@@ -53,7 +53,7 @@ from ganger.store.log import ATTEMPT
 from ganger.store.skipped_damage import dropped_at_damage, left_out_if_unreadable, skip_or_raise
 from ganger.trial.dry_run_scheduler import EventPrefetcher
 from ganger.worker.cluster import Cluster
-from ganger.worker.object_views import Record, SystemClass, record_of, visible_record_of
+from ganger.worker.object_views import BuiltInObject, Record, record_of, visible_record_of
 
 _UNREAD_PODS: Final = "the Pods of other namespaces were not read and are not counted, so less may be free"
 
@@ -178,8 +178,8 @@ class PastCluster:
     def analyze_absent_object(self, kind: Kind, key: str) -> "tuple[Analysis, PastCluster | None]":
         """Analyze a deleted or built-in object; also return its last cluster state. Raises NotFound."""
         system = visible_record_of(self.state, kind.name, key)
-        if isinstance(system, SystemClass):
-            return explain_system_priority_class(self.state, key, system.body, now=self.now), None
+        if isinstance(system, BuiltInObject):
+            return explain_built_in_object(self.state, key, system.body, now=self.now), None
         return self._analyze_deleted_object(kind, key)
 
     def _find_eviction(self, record: Record) -> Evicted | None:

@@ -34,7 +34,7 @@ from ganger.why.case.unhealthy_devices import count_unhealthy_devices
 from ganger.why.checks.awaited.ending_jobs import end_sort_key, job_can_end_first, running_job_of
 from ganger.why.checks.scheduling.evictions import is_preemption_overdue
 from ganger.why.remedies.release_short_gangs import try_releasing_short_gangs, try_waiting_for_release
-from ganger.worker.object_views import SystemClass, as_admission_object, visible_record_of
+from ganger.worker.object_views import BuiltInObject, as_admission_object, visible_record_of
 
 _EDITS_FOR_ONE_TRY: Final = 100
 """A fork takes longer with more edits to make, so it uses more of the budget."""
@@ -170,7 +170,7 @@ def search_changes_on(
     def stored_manifest(of: str, name: str) -> dict[str, Any]:
         record = visible_record_of(state, of, name)
         assert record is not None, "the search asks for existing objects only"
-        assert not isinstance(record, SystemClass), (
+        assert not isinstance(record, BuiltInObject), (
             "the search does not ask for PriorityClasses of the system"
         )
         return dict(as_admission_object(record, trial.manifest_at(record.manifest)))

@@ -15,6 +15,7 @@ from ganger.worker.controllers.controller import Controller
 from ganger.worker.controllers.detacher import Detacher
 from ganger.worker.controllers.ephemeral_volumes import EphemeralVolumeController
 from ganger.worker.controllers.labelled_gangs import LabelledGangController
+from ganger.worker.controllers.namespaces import NamespaceRelease
 from ganger.worker.controllers.persistent_volumes import PersistentVolumeController
 from ganger.worker.controllers.provisioner import Provisioner
 from ganger.worker.controllers.volume_claims import VolumeClaimController
@@ -29,6 +30,7 @@ CONTROLLERS: tuple[type[Controller], ...] = (
     Provisioner,
     Detacher,
     SimulatedBinder,
+    NamespaceRelease,
 )
 """In the order in which they act."""
 

@@ -98,7 +98,7 @@ def test_writing_back_an_unmodified_object_logs_no_event(bound: Api, path: str, 
 
 
 def test_status_patch_merges_conditions_and_ignores_metadata(bound: Api) -> None:
-    ready = {"type": "Ready", "status": "True"}
+    ready = {"type": "ContainersReady", "status": "True"}
     patch = {"metadata": {"labels": {"a": "b"}}, "status": {"conditions": [ready]}}
     before = bound.get(f"{PODS}/p")
     patched = _patch(bound, f"{PODS}/p/status", STRATEGIC_MERGE_PATCH, patch)

@@ -55,7 +55,7 @@ def full(api: Api) -> Api:
             id="Pod",
         ),
         pytest.param(NODES, ["n|Ready|1/110|1/1|0/32Gi|60s|k=v:PreferNoSchedule"], id="Node"),
-        pytest.param(f"{CORE}/namespaces", ["team|Active|60s"], id="Namespace"),
+        pytest.param(f"{CORE}/namespaces", ["default|Active|<unknown>", "team|Active|60s"], id="Namespace"),
         pytest.param(GROUPS, ["g|Gang|1|1|1|Scheduled|<none>|60s|0|<none>"], id="PodGroup"),
         pytest.param(
             f"{SCHEDULING}/v1alpha3/namespaces/default/compositepodgroups",

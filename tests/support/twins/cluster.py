@@ -134,7 +134,8 @@ class TwinCluster(PlayedCluster):
             for record in records_of(self.simulator.state, kind.name).values():
                 self._revisions[record.uid] = record.revision
                 if gone.pop(record.uid, None) != record.revision:
-                    self._show(as_api_object(record, self.simulator.manifest_at(record.manifest)))
+                    manifest = self.simulator.manifest_at(record.manifest)
+                    self._show(as_api_object(record, manifest, is_real=True))
         for uid in gone:
             self._show_removal(self._objects[uid])
         for each in payloads:
