@@ -13,6 +13,7 @@ from ganger.domain.kube.kinds import KINDS, NAMESPACE, find_kind
 from ganger.domain.kube.phrase import Ref
 from ganger.history.lookup.made_by import is_workload_kind
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
+from ganger.history.selection import can_be_scheduled
 
 API_ROOT: Final = "/ganger/v1"
 UNKNOWN_NAMESPACE: Final = "{namespace}"
@@ -28,7 +29,7 @@ _MAX_PATH_LENGTH: Final = 600
 
 _WORDS_OF_A_NAME: Final = (2, 4)
 """The lengths of `KIND/NAME` and `namespaces/NAMESPACE/KIND/NAME`."""
-_OF_OBJECTS: Final = ("why", "history", "map", "whatif")
+_OF_OBJECTS: Final = ("why", "history", "map", "whatif", "rejections")
 """The questions whose path begins with that of an object."""
 
 QueryParameters = Mapping[str, Sequence[str]]
@@ -226,6 +227,7 @@ def _suggest_path_of_object(path: str, named: _Named, question: str) -> Suggesti
 def _questions_about(kind: str) -> tuple[str, ...]:
     """Return the questions that have a route for an object of `kind`, the most common one first."""
     stored = find_kind(kind)
+    rejections = ("rejections",) if can_be_scheduled(Ref(kind, "", "")) else ()
     if stored is not None and stored.namespaced:
-        return _OF_OBJECTS
-    return ("why", "history") if find_recorded_kind(kind) is None else ("history",)
+        return ("why", "history", "map", "whatif", *rejections)
+    return ("why", "history", *rejections) if find_recorded_kind(kind) is None else ("history",)

@@ -11,11 +11,16 @@ from ganger.questions.named_objects import Purpose
 from ganger.worker.cluster import Cluster
 
 
-class SelectionQuery(BaseModel):
-    """A period and an object. An empty value, as a form sends it, selects all."""
+class SinceUntilQuery(BaseModel):
+    """A period. An empty value, as a form sends it, selects all."""
 
     since: str | None = Field(None, description=f"from this time on: {MOMENT_FORMS}")
     until: str | None = Field(None, description=f"up to and including this time: {MOMENT_FORMS}")
+
+
+class SelectionQuery(SinceUntilQuery):
+    """A period and an object. An empty value, as a form sends it, selects all."""
+
     object: str | None = Field(
         None, description="only this job, Pod, or group with its tree: `ml/train` or `podgroup/ml/train`"
     )

@@ -77,6 +77,7 @@ def access_rules_by_route() -> Mapping[str, AccessRule]:
             f"GET {_API_ROOT}/{_IN_NAMESPACE}/{each}": partial(_job_or_object_rights, [each])
             for each in ("why", "history")
         },
+        f"GET {_API_ROOT}/{_IN_NAMESPACE}/rejections": partial(_job_or_object_rights, ["history"]),
         f"GET {_API_ROOT}/find": partial(_path_and_namespace_rights, "why"),
         f"GET {_API_ROOT}/log/head": log,
         f"GET {_API_ROOT}/log/{{position}}": log,

@@ -117,10 +117,7 @@ def history(
     known: IfNoneMatch = None,
 ) -> Response:
     """All events and attempts of an object, or of a whole job. Deleted objects keep their history."""
-    if find_kind(kind) is None and find_recorded_kind(kind) is None:
-        ref = find_job(served.cluster, kind, namespace, name)
-    else:
-        ref = Ref(parse_history_kind(kind, namespaced=True).name, namespace, name)
+    ref = find_subject(served.cluster, kind, namespace, name)
     job = find_job_for_path(request, served.cluster, ref, Purpose.HISTORY, None, ["history"])
     if job is None:
         return _history_response(request, served.cluster, ref, query, known)
@@ -137,6 +134,13 @@ def history_cluster_wide(
     return _history_response(
         request, served.cluster, Ref(parse_history_kind(kind, namespaced=False).name, "", name), query, known
     )
+
+
+def find_subject(cluster: Cluster, kind: str, namespace: str, name: str) -> Ref:
+    """Return the object or the job that a path with a namespace names. Raises NotFound."""
+    if find_kind(kind) is None and find_recorded_kind(kind) is None:
+        return find_job(cluster, kind, namespace, name)
+    return Ref(parse_history_kind(kind, namespaced=True).name, namespace, name)
 
 
 def find_job(cluster: Cluster, kind: str, namespace: str, name: str) -> Ref:

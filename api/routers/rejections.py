@@ -1,5 +1,6 @@
 """The list of rejections, and their counts."""
 
+import dataclasses
 from collections.abc import Callable
 from functools import partial
 from typing import Annotated, Final, Literal
@@ -7,7 +8,7 @@ from typing import Annotated, Final, Literal
 from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
 from msgspec.structs import replace
-from pydantic import Field
+from pydantic import BaseModel, Field
 
 from ganger.api.access import CLUSTER_KEY, PathRight, ResourceRight, user_access_of
 from ganger.api.concurrency_limits import (
@@ -16,10 +17,13 @@ from ganger.api.concurrency_limits import (
     concurrency_limits_of,
     has_disconnected,
 )
+from ganger.api.errors import WrongPath
 from ganger.api.replies import json_reply
+from ganger.api.routers.history import find_subject
 from ganger.api.schemas import openapi_responses
-from ganger.api.selection_query import SelectionQuery
+from ganger.api.selection_query import SelectionQuery, SinceUntilQuery
 from ganger.api.served_cluster import ExistingCluster, ServedCluster
+from ganger.api.subjects import find_job_for_path, with_location_of_job
 from ganger.api.tenants.answers import make_redactor, make_visibility_predicate
 from ganger.api.url_parameters import start_of_page
 from ganger.audit.rejection_causes.examination import ExaminationCache
@@ -39,7 +43,8 @@ from ganger.audit.rejections import (
 from ganger.domain.kube.kinds import POD, find_kind
 from ganger.domain.kube.phrase import Ref
 from ganger.history.cursors import make_cursor, position_of_cursor
-from ganger.history.selection import parse_period
+from ganger.history.selection import can_be_scheduled, parse_period
+from ganger.questions.named_objects import Purpose
 from ganger.store.skipped_damage import skipping_damage
 from ganger.worker.cluster import Cluster
 
@@ -60,32 +65,43 @@ class _RejectionsRoute(LimitedRoute):
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=_RejectionsRoute)
 
 
-class FilterQuery(SelectionQuery):
-    """The parameters that select rejections. An empty value, as a form sends it, selects all."""
+class ObjectFilterQuery(SinceUntilQuery):
+    """The parameters that select among the rejections of one object."""
 
-    namespace: str | None = Field(None, description="only this namespace")
     reason: str | None = Field(None, description="only rejections with this reason: Insufficient cpu")
     cause: str | None = Field(None, description="only rejections with this cause: scheduling.taints")
     stage: str | None = Field(None, description=f"only rejections at this stage: {', '.join(STAGES)}")
 
-    def to_filter(self, request: Request, cluster: Cluster) -> RejectionFilter:
-        """Return the filter for the request's user. Raises BadRequest, Forbidden or NotFound."""
-        access = user_access_of(request)
+    def to_filter_of(self, request: Request, ref: Ref | None) -> RejectionFilter:
+        """Return the filter for an object that the request's user may read."""
         return RejectionFilter(
             since=self.since,
             until=self.until,
-            namespace=self.namespace,
             reason=self.reason,
             cause=self.cause,
             stage=self.stage,
-            object=self.find_object(request, cluster, self.namespace),
-            can_see_namespace=None if access.sees_all else access.can_see_namespace,
+            object=ref,
             redact=make_redactor(request),
         )
 
 
-class RejectionQuery(FilterQuery):
-    """The parameters of the list and the counts."""
+class FilterQuery(ObjectFilterQuery, SelectionQuery):
+    """The parameters that select rejections. An empty value, as a form sends it, selects all."""
+
+    namespace: str | None = Field(None, description="only this namespace")
+
+    def to_filter(self, request: Request, cluster: Cluster) -> RejectionFilter:
+        """Return the filter for the request's user. Raises BadRequest, Forbidden or NotFound."""
+        access = user_access_of(request)
+        return dataclasses.replace(
+            self.to_filter_of(request, self.find_object(request, cluster, self.namespace)),
+            namespace=self.namespace,
+            can_see_namespace=None if access.sees_all else access.can_see_namespace,
+        )
+
+
+class AnswerQuery(BaseModel):
+    """The parameters that choose between the list and the counts, and select a page."""
 
     by: str | None = Field(None, description=f"count the rejections by one of {', '.join(GROUPINGS)}")
     explain: bool = Field(False, description="add the cause that `why` finds at the start of each wait")
@@ -109,20 +125,56 @@ class RejectionQuery(FilterQuery):
     order: Literal["oldest", "newest"] = Field("oldest", description="which rejections come first")
 
 
-@router.get(
-    "/rejections",
-    summary="Rejections and their causes",
-    responses=openapi_responses(RejectionPage | RejectionCounts, 400, 404, 410, 429),
-)
+class RejectionQuery(AnswerQuery, FilterQuery):
+    """The parameters of the list and the counts."""
+
+
+class ObjectRejectionQuery(AnswerQuery, ObjectFilterQuery):
+    """The parameters of the list and the counts of one object."""
+
+
+_RESPONSES: Final = openapi_responses(RejectionPage | RejectionCounts, 400, 404, 410, 429)
+
+
+@router.get("/rejections", summary="Rejections and their causes", responses=_RESPONSES)
 @skipping_damage()
 def rejections(
     request: Request, served: ExistingCluster, query: Annotated[RejectionQuery, Query()]
 ) -> Response:
     """The rejections by schedulers, by queues such as Kueue, and by the API server when Pods are created."""
+    return _rejections_response(request, served, query.to_filter(request, served.cluster), query)
+
+
+@router.get(
+    "/namespaces/{namespace}/{kind}/{name}/rejections",
+    summary="Rejections of an object",
+    responses=_RESPONSES,
+)
+@skipping_damage()
+def rejections_of_object(
+    request: Request,
+    served: ExistingCluster,
+    namespace: str,
+    kind: str,
+    name: str,
+    query: Annotated[ObjectRejectionQuery, Query()],
+) -> Response:
+    """The rejections of a Pod, a group or a whole job. Deleted objects keep their rejections."""
+    ref = find_subject(served.cluster, kind, namespace, name)
+    if not can_be_scheduled(ref):
+        raise WrongPath("only Pods, groups and jobs have rejections")
+    job = find_job_for_path(request, served.cluster, ref, Purpose.HISTORY, None, ["history"])
+    wanted = query.to_filter_of(request, ref if job is None else job.ref)
+    response = _rejections_response(request, served, wanted, query)
+    return response if job is None else with_location_of_job(request, response, job.ref)
+
+
+def _rejections_response(
+    request: Request, served: ServedCluster, wanted: RejectionFilter, query: AnswerQuery
+) -> Response:
     cluster = served.cluster
     begins = cluster.log.position_before_start()
     after = start_of_page(cluster, query.after, query.cursor)
-    wanted = query.to_filter(request, cluster)
     last = min(parse_period(cluster, wanted).last, cluster.log.head().position)
     if query.before is not None:
         last = min(last, query.before - 1)

@@ -41,11 +41,13 @@ class Application(NamedTuple):
     """The manifests to apply, and the objects to delete, which jobs with groups no longer want.
 
     `updated_jobs` has the job of each Workload and PodGroup that is stored already, by kind and name.
+    `has_left_job` says that the manifests have nothing of some job that was given.
     """
 
     manifests: Manifests
     surplus: list[NamedObject]
     updated_jobs: dict[tuple[str, str], str]
+    has_left_job: bool
 
     @contextmanager
     def explaining_refusals(self) -> Iterator[None]:
@@ -82,7 +84,7 @@ class JobObjects:
             print_note(f"used for the jobs in these files, but not stored: {kinds}")
         documents: list[Document] = []
         applied: list[ExpandedJob] = []
-        has_left_job = False
+        is_any_job_blocked = False
         for document in self._documents:
             if not is_of_known_job_kind(document.value):
                 documents.append(document)
@@ -92,18 +94,19 @@ class JobObjects:
                 raise CannotDo(f"{document.location}: {job.title} would get no Pods: {job.obstacle}")
             if reason := self._reason_to_leave(job):
                 warn(f"{job.title} is not applied: {reason}")
-                has_left_job = True
+                is_any_job_blocked = True
             elif job.pods:
                 warn_of_job(job, served_schedulers)
                 applied.append(job)
                 documents += (replace(document, value=each) for each in (*job.objects, *job.pods))
-        if not documents and not has_left_job:
+        if not documents and not is_any_job_blocked:
             raise self._no_objects_error()
         warn_of_bare_pods([each.value for each in self._documents], served_schedulers)
         return Application(
             Manifests(documents, self._manifests.skipped),
             [each for job in applied for each in self._surplus_of(job)],
             {key: job.title for job in applied for key in self._stored_groups_of(job)},
+            has_left_job=len(applied) < sum(is_of_known_job_kind(each.value) for each in self._documents),
         )
 
     def to_delete(self) -> Manifests:
@@ -153,9 +156,12 @@ class JobObjects:
         if not misplaced:
             return ""
         where = "in another PodGroup" if any(map(_group_of, misplaced)) else "without a PodGroup"
+        named = (
+            f"{qualified_kind(job.owner).lower()}/{job.owner['name']} -n {self._namespace_of(job.manifest)}"
+        )
         return (
             f"its Pods are already stored {where if job.objects else 'in a PodGroup'}, and a Pod cannot "
-            "change its group. The job must be deleted with `ganger delete -f`, and applied again"
+            f"change its group. The job must be deleted with `ganger delete {named}`, and applied again"
         )
 
     def _surplus_of(self, job: ExpandedJob) -> list[NamedObject]:

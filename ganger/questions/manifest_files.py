@@ -97,7 +97,7 @@ def read_manifests(
     Raises CannotDo for a missing path or no manifests, and BadRequest with the location for bad syntax.
     """
     from ganger.domain.state.labelled_manifests import groups_implied_by_pods
-    from ganger.interpreting.workloads.jobs.pods_of_jobs import owners_of_given_pods
+    from ganger.interpreting.workloads.jobs.pods_of_jobs import is_of_known_job_kind, owners_of_given_pods
 
     documents: list[Document] = []
     left_out: list[dict[str, Any]] = []
@@ -109,7 +109,9 @@ def read_manifests(
         for index, document in enumerate(map(through, found)):
             if also is not None and also(document.value):
                 documents.append(document)
-            elif index in owners or is_skipped_kind(document.value):
+            elif index in owners or (
+                is_skipped_kind(document.value) and not is_of_known_job_kind(document.value)
+            ):
                 left_out.append(document.value)
             else:
                 documents.append(document)

@@ -41,6 +41,28 @@ def test_each_item_links_to_a_history_that_has_it(api):
         assert item["position"] in [each["event"]["position"] for each in api.get(item["history"])["items"]]
 
 
+def test_each_history_that_an_item_links_to_has_its_rejections_beside_it(api):
+    for item in api.get(ROUTE)["items"]:
+        assert api.get(item["history"].removesuffix("history") + "rejections")["items"] == [item]
+
+
+def test_a_tenant_gets_the_rejections_of_its_own_gang_without_the_names_of_others(api, tmp_path):
+    own, other = (
+        api.get(f"{ROUTE}?stage=queue&namespace={each}")["items"][0]["history"].replace(
+            "/history", "/rejections"
+        )
+        for each in ("team", "moonshot-lab")
+    )
+    assert RIVAL in api.client.get(own).text
+    require_tokens(api, tmp_path, ada={"namespaces": ["team"]})
+    ada = bearer("ada")
+    for query in ("", "explain=true", "by=reason", "by=cause"):
+        answer = api.get(f"{own}?{query}", **ada)
+        assert len(answer["items"]) == 1
+        assert "moonshot" not in str(answer)
+    assert api.client.get(other, headers=ada).status_code == 403
+
+
 def test_the_page_explains_a_refusal_that_precedes_its_period(api, played):
     page = api.client.get(f"/ui/decisions?stage=creation&since={timestamp(played.now - 60)}").text
     assert page.count("by kube-apiserver, ongoing") == 1

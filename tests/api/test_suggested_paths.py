@@ -69,7 +69,9 @@ SUGGESTIONS = {
     "/api/v1/nodes/n1/why": "/ganger/v1/nodes/n1/why",
     f"/ganger/v1/{GANG}": f"/ganger/v1/{GANG}/why",
     "/podgroups/train": f"{SCHEDULING}/{GANG}",
-    f"/ganger/v1/{GANG}/rejections": "/ganger/v1/rejections?object=podgroups/ml/train",
+    "/podgroups/train/rejections?by=gang": f"/ganger/v1/{GANG}/rejections?by=gang",
+    "/ganger/v1/jobs/tune/rejections": "/ganger/v1/namespaces/lab/jobs/tune/rejections",
+    "/ganger/v1/namespaces/ml/rejections": "/ganger/v1/rejections?namespace=ml",
     "/podgroups/train/attempts?limit=1": "/ganger/v1/attempts?object=podgroups/ml/train&limit=1",
     "/ganger/v1/namespaces/ml/report": "/ganger/v1/report?namespace=ml",
     "/ui/podgroups/train": f"/ui/{GANG}",
@@ -110,6 +112,7 @@ def test_no_combination_of_likely_words_gets_a_suggestion_in_vain(cluster: Api) 
         "/ganger/v1/history/trai",
         "/ganger/v1/attempt/first",
         "/ganger/v1/nodes/n1/map",
+        "/ganger/v1/nodes/n1/rejections",
         "/ganger/v1/namespaces/ml/find",
     ],
 )

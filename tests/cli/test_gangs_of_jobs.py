@@ -164,11 +164,11 @@ def test_pods_that_are_stored_without_a_group_are_left_until_the_job_is_deleted(
     apply(ganger, jobs.job(2, None))
     with_gang = jobs.job(3, GANG)
     result = apply(ganger, with_gang, manifests.node("n"))
-    assert (result.code, result.out) == (0, "node/n created\n")
-    assert "must be deleted with `ganger delete -f`, and applied again" in result.err
+    assert (result.code, result.out) == (1, "node/n created\n")
+    assert "must be deleted with `ganger delete job.batch/train -n default`, and applied again" in result.err
     assert (len(stored(ganger, "pods")), minimums(ganger)) == (2, [])
 
-    assert ganger("delete", "-f", "-", stdin=as_json(jobs.job(2, GANG))).code == 0
+    assert ganger("delete", "job.batch/train", "-n", "default").code == 0
     assert apply(ganger, with_gang).err == ""
     assert minimums(ganger) == [3]
 
@@ -178,7 +178,10 @@ def test_a_job_is_not_applied_into_its_terminating_group(ganger):
     apply(ganger, *nodes_in_racks(2), train)
     settle(ganger)
     ganger("delete", "-f", "-", stdin=as_json(train))
-    assert "still being deleted" in apply(ganger, train).err
+    for options in ([], ["--dry-run"]):
+        result = apply(ganger, train, options=options)
+        assert (result.code, result.out) == (1, "")
+        assert "still being deleted" in result.err
     settle(ganger)
     assert apply(ganger, train).err == ""
     settle(ganger)

@@ -8,7 +8,7 @@ import click
 from ganger.cli import options
 from ganger.cli.options import pass_settings
 from ganger.cli.source.objects import RequestResult
-from ganger.questions.job_objects import JobObjects
+from ganger.questions.job_objects import Application, JobObjects
 from ganger.questions.manifest_files import Manifests, read_manifests
 from ganger.questions.notes import warn
 from ganger.questions.settings import Settings
@@ -35,8 +35,11 @@ def command(
 
     Manifests are YAML or JSON. A file may contain several documents, and lists of objects. Kinds that do not
     matter for scheduling are skipped. For a job, such as a Job or a JobSet, ganger applies the Pods and
-    PodGroups that its controller would create. Either all manifests are applied or none. With --server they
+    PodGroups that its controller would create. If a manifest is refused, none is applied. With --server they
     are applied one by one.
+
+    Exit code 1: a job was left out, and the other manifests were applied. A job is left out if it is
+    suspended or requests no Pods, or if its earlier Pods are in the way.
     """
     if not files:
         raise click.UsageError("no manifests given: use -f PATH, or -f - for standard input")
@@ -55,14 +58,15 @@ def command(
         deleted = remote.delete(application.surplus, grace=None, ignore_not_found=True, dry_run=dry_run)
         _print_results(deleted, dry_run=dry_run)
     else:
-        _print_results(
-            _apply_manifests(settings, manifests, namespace=namespace, dry_run=dry_run), dry_run=dry_run
-        )
+        application, results = _apply_manifests(settings, manifests, namespace=namespace, dry_run=dry_run)
+        _print_results(results, dry_run=dry_run)
+    if application.has_left_job:
+        raise click.exceptions.Exit(1)
 
 
 def _apply_manifests(
     settings: Settings, manifests: Manifests, *, namespace: str | None, dry_run: bool
-) -> list[RequestResult]:
+) -> tuple[Application, list[RequestResult]]:
     """Apply the manifests as one batch. Raises CannotDo with the file location of a rejected manifest."""
     from ganger.questions.open_cluster import open_for_dry_run, open_for_writing
 
@@ -77,7 +81,7 @@ def _apply_manifests(
             outcomes = cluster.apply(
                 application.manifests, namespace=namespace, dry_run=dry_run, delete=surplus
             )
-    return [
+    return application, [
         RequestResult(outcome.kind, outcome.key.rpartition("/")[2], outcome.change, outcome.warnings)
         for outcome in outcomes
     ]

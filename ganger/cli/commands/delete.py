@@ -11,6 +11,7 @@ from ganger.cli.options import pass_settings
 from ganger.cli.source.objects import RequestResult
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import kind_of
+from ganger.questions.job_names import expand_job_names, kind_or_job_kind_named
 from ganger.questions.job_objects import JobObjects, ListStored
 from ganger.questions.manifest_files import Manifests, add_location_to_errors, read_manifests
 from ganger.questions.named_objects import require_objects_exist
@@ -53,11 +54,13 @@ def command(
 ) -> None:
     """Delete objects of a simulated cluster, by name or by manifests.
 
-    Name objects by KIND NAME or KIND/NAME, or give their manifests with -f. For the manifest of a job, ganger
-    deletes its Pods and PodGroups. If any of the objects does not exist, nothing is deleted. With --server
-    they are deleted one by one.
+    Name objects by KIND NAME or KIND/NAME, or give their manifests with -f. For a job, such as job/train or
+    jobset/train, ganger deletes its Pods, groups and Workload. If any of the objects does not exist, nothing
+    is deleted. With --server they are deleted one by one.
     """
-    targets_in = _read_targets(words, files, namespace, recursive=recursive)
+    targets_in = _read_targets(
+        words, files, namespace, recursive=recursive, ignore_not_found=ignore_not_found
+    )
     if server is not None:
         from ganger.cli.source.remote import RemoteObjectReader
 
@@ -88,7 +91,7 @@ def command(
 
 
 def _read_targets(
-    words: tuple[str, ...], files: tuple[str, ...], namespace: str, *, recursive: bool
+    words: tuple[str, ...], files: tuple[str, ...], namespace: str, *, recursive: bool, ignore_not_found: bool
 ) -> Callable[[ListStored], list[NamedObject]]:
     """Return a function that gives the objects to delete. Those of a job depend on what is stored."""
     if words and files:
@@ -96,10 +99,10 @@ def _read_targets(
     if not words and not files:
         raise click.UsageError("nothing to delete: use KIND NAME, KIND/NAME or -f PATH")
     if words:
-        targets = parse_targets(words, namespace)
+        targets = parse_targets(words, namespace, kind_or_job_kind_named)
         if not all(target.name for target in targets):
             raise click.UsageError(f"no name given: name the {targets[0].kind.plural} to delete")
-        return lambda _: targets
+        return partial(expand_job_names, targets, ignore_not_found=ignore_not_found)
     return partial(_targets_of_manifests, read_manifests(files, recursive=recursive), namespace)
 
 

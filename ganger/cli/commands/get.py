@@ -13,7 +13,7 @@ from ganger.cli.source.backends import Objects, open_object_backend
 from ganger.cli.source.namespace_hints import print_namespace_hints
 from ganger.cli.source.objects import ApiObject, labels_of
 from ganger.domain.errors import NotFound
-from ganger.domain.kube.kinds import Kind, kind_or_event_named
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, WORKLOAD, Kind, kind_or_event_named
 from ganger.interpreting.admission.label_selectors import LabelSelector, matches_labels
 from ganger.questions.notes import collect_notes, print_note
 from ganger.questions.settings import Settings
@@ -25,6 +25,8 @@ Tables = dict[tuple[Kind, tuple[Header, ...]], list[tuple[ApiObject, list[str]]]
 """Objects and their cells, by kind and the headers of the table."""
 
 _ESSENTIAL_COLUMNS = ("NAMESPACE", "NAME", "STATUS", "OBJECT", "MESSAGE")
+
+_KINDS_OF_ALL = (POD, POD_GROUP, COMPOSITE_POD_GROUP, WORKLOAD)
 
 
 @click.command()
@@ -56,9 +58,12 @@ def command(
     """Print objects as a table, JSON or YAML.
 
     KIND is singular, plural or a short name: pods, po, podgroup, pg, node, no. Separate several kinds with
-    commas. KIND/NAME and NAMESPACE/NAME work, too. `get events` prints the Kubernetes Events of the last
-    hour. For older Events, give a name or use `describe`.
+    commas. `all` stands for Pods, PodGroups, CompositePodGroups and Workloads. KIND/NAME and NAMESPACE/NAME
+    work, too. `get events` prints the Kubernetes Events of the last hour. For older Events, give a name or
+    use `describe`.
     """
+    if wants_all := "all" in words[0].split(","):
+        words = _with_all_expanded(words)
     place = None if all_namespaces else namespace
     with open_object_backend(settings, server=server, at=at) as objects:
         targets = _find_targets(objects, words, namespace)
@@ -66,7 +71,8 @@ def command(
             raise click.UsageError("give either names or -A and -l, not both")
         if output in (None, "wide"):
             tables = _build_tables(objects, targets, place, selector)
-            _print_tables(tables, wide=output == "wide", namespaces=all_namespaces)
+            with_kinds = wants_all or len(tables) > 1
+            _print_tables(tables, wide=output == "wide", namespaces=all_namespaces, with_kinds=with_kinds)
             nothing = not tables
         else:
             selected = [
@@ -84,6 +90,16 @@ def command(
             nothing = output == "name" and not selected
         if nothing:
             _print_no_resources_found(objects, targets, place, selector)
+
+
+def _with_all_expanded(words: tuple[str, ...]) -> tuple[str, ...]:
+    """Replace `all` in a list of kinds by the kinds that it stands for, so that each kind is named once."""
+    if len(words) > 1:
+        raise click.UsageError("`all` takes no names: use KIND NAME, or all,KIND for further kinds")
+    kinds: list[Kind] = []
+    for word in words[0].split(","):
+        kinds += _KINDS_OF_ALL if word == "all" else [kind_or_event_named(word)]
+    return (",".join(dict.fromkeys(kind.plural for kind in kinds)),)
 
 
 def _find_targets(objects: Objects, words: tuple[str, ...], namespace: str) -> list[NamedObject]:
@@ -156,12 +172,12 @@ def _build_tables(
     return tables
 
 
-def _print_tables(tables: Tables, *, wide: bool, namespaces: bool) -> None:
+def _print_tables(tables: Tables, *, wide: bool, namespaces: bool, with_kinds: bool) -> None:
     for number, ((kind, headers), rows) in enumerate(tables.items()):
         if number:
             print()
         names = [header.name.upper() for header in headers]
-        if len(tables) > 1 and "NAME" in names:
+        if with_kinds and "NAME" in names:
             place = names.index("NAME")
             for _, cells in rows:
                 cells[place] = f"{kind.singular}/{cells[place]}"

@@ -59,6 +59,14 @@ def kubernetes(api: Api, tmp_path: Path) -> Iterator[ScriptedApiServer]:
             "verb=get resource=podgroups group=scheduling.k8s.io subresource=why namespace=a name=b",
         ),
         (f"GET {GANGER_V1}/no/a/history", "verb=get resource=nodes subresource=history name=a"),
+        (
+            f"GET {GANGER_V1}/namespaces/a/pods/b/rejections",
+            "verb=get resource=pods subresource=history namespace=a name=b",
+        ),
+        (
+            f"GET {GANGER_V1}/namespaces/a/jobs/b/rejections",
+            "verb=get resource=pods subresource=history namespace=a",
+        ),
         (f"POST {GANGER_V1}/whatif", "verb=create resource=pods subresource=whatif"),
         (f"GET {GANGER_V1}/log/3", f"verb=get path={GANGER_V1}/log"),
         (f"GET {GANGER_V1}/state%0A", f"verb=get path={GANGER_V1}/state"),

@@ -422,6 +422,7 @@ def test_existing_and_unknown_foreign_names_get_identical_responses(api: Api) ->
         "/ui/namespaces/default/pods/zzholder",
         f"{OURS}/pods/zzholder/why",
         f"{GANGER_V1}/namespaces/zzteam/pods/zzrusher/history",
+        f"{GANGER_V1}/namespaces/zzteam/pods/zzrusher/rejections",
         f"{GANGER_V1}/attempts?entity=pg/zzteam/zzrush",
         f"{GANGER_V1}/timeline?object=pg/zzteam/zzleaf",
         f"{GANGER_V1}/rejections?object=pg/zzteam/zzrush",
@@ -448,9 +449,9 @@ def test_a_tenant_gets_no_hint_at_other_namespaces_whatever_its_wording(
     api.served.cluster.apply(theirs)
     kinds = ("pods", "podgroups", "jobs")
     paths = (f"{OURS}/{{}}/twin/", "/ui/namespaces/default/{}/twin/")
+    routes = ("", "why", "history", "rejections", "map", "whatif?change=delete")
     urls = [
-        (path.format(kind) + route).removesuffix("/")
-        for path, kind, route in product(paths, kinds, ("", "why", "history", "map", "whatif?change=delete"))
+        (path.format(kind) + route).removesuffix("/") for path, kind, route in product(paths, kinds, routes)
     ]
     urls += (f"{GANGER_V1}/rejections?namespace=default&object={kind}/twin" for kind in kinds)
     for url in urls:
