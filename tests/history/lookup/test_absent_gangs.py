@@ -122,7 +122,7 @@ GANG = "/namespaces/default/podgroups/ring"
 
 
 def test_the_routes_and_pages_answer_for_the_job(api):
-    for route in ("history", "history?view=story", "why?deadline=0"):
+    for route in ("history", "history?view=story", "rejections", "why?deadline=0"):
         reply = api.client.get(f"{GANGER_V1}{GANG}/{route}")
         assert reply.json() == api.get(f"{GANGER_V1}/namespaces/default/jobs/train/{route}")
         assert reply.json() == api.get(urljoin(str(reply.url), reply.headers["Content-Location"]))
