@@ -20,6 +20,7 @@ from ganger.history.times.moments import MOMENT_FORMS, Moment, parse_time_us, re
 from ganger.history.times.present import present_time
 from ganger.worker.cluster import Cluster
 
+DRY_RUN_HELP = "`All`: validate, and change nothing"
 AT_HELP = f"as of {MOMENT_FORMS}; now if left out"
 
 TYPES_HELP = "only events of this type, such as `GroupAttempted`; can be repeated"

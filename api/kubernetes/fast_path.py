@@ -1,7 +1,7 @@
 """A fast path for the most frequent requests: creating one object, and reading one object as it is now.
 
 It gives the same answers as FastAPI's routes, which are also in the OpenAPI document. The routes handle all
-other requests: with query parameters, for a cluster that is not open yet, or for a table.
+other requests: with query parameters, for a cluster that is not open yet, or for another media type.
 """
 
 import re
@@ -19,9 +19,9 @@ from ganger.api.body_turns import body_turn_of
 from ganger.api.clusters import Clusters
 from ganger.api.errors import handle_ganger_error
 from ganger.api.kubernetes import writing
+from ganger.api.kubernetes.media_types import OBJECT_SHAPES, Shape, preferred_shape
 from ganger.api.kubernetes.reading import StateAndTime, get_object
 from ganger.api.kubernetes.resource import Resource, stored_resources
-from ganger.api.kubernetes.tables import TableFormat
 from ganger.api.kubernetes.unknown_fields import FieldValidation, parse_field_validation
 from ganger.api.replies import json_reply
 from ganger.api.served_cluster import ServedCluster
@@ -66,11 +66,11 @@ class FastPath:
         served = clusters.get_if_open(scope.get(CLUSTER_KEY, clusters.default))
         if resource is None or served is None:
             return None
+        if preferred_shape(Request(scope), OBJECT_SHAPES) is not Shape.PLAIN:
+            return None
         if scope["method"] == "POST" and name is None:
             return _make_create_handler(served, resource, namespace)
         if scope["method"] == "GET" and name is not None and served.cluster.position:
-            if TableFormat(Request(scope)).wanted:
-                return None
             return _make_get_handler(served, resource, namespace, name)
         return None
 

@@ -73,6 +73,9 @@ _FIELDS = {
     ),
 }
 
+OWNER_UIDS = "metadata.ownerReferences.uid"
+"""A field for the server's own selections: the uids of all owners, with spaces between them."""
+
 _LABELS = "metadata.labels"
 _KEY = attrgetter("key")
 _T = TypeVar("_T")
@@ -122,6 +125,8 @@ def _parse_field_requirement(part: str, text: str, kind: str) -> SelectorRequire
 
 
 def _field_value_as_text(manifest: Mapping[str, Any], path: str) -> str:
+    if path == OWNER_UIDS:
+        return " ".join(str(each.get("uid")) for each in manifest["metadata"].get("ownerReferences") or ())
     value: Any = manifest
     for name in _FIELD_ALIASES.get(path, path).split("."):
         value = value.get(name) if isinstance(value, Mapping) else None

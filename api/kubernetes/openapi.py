@@ -39,7 +39,13 @@ _COLLECTION_VERBS = ("create", "deletecollection", "list")
 _PARAMETERS = {
     "create": ("dryRun", "fieldManager", "fieldValidation"),
     "delete": ("dryRun", "gracePeriodSeconds", "propagationPolicy"),
-    "deletecollection": ("dryRun", "fieldSelector", "gracePeriodSeconds", "labelSelector"),
+    "deletecollection": (
+        "dryRun",
+        "fieldSelector",
+        "gracePeriodSeconds",
+        "labelSelector",
+        "propagationPolicy",
+    ),
     "get": ("resourceVersion",),
     "list": (
         "allowWatchBookmarks",
@@ -53,7 +59,7 @@ _PARAMETERS = {
         "timeoutSeconds",
         "watch",
     ),
-    "patch": ("dryRun", "fieldManager", "fieldValidation", "force"),
+    "patch": ("dryRun", "fieldManager", "fieldValidation"),
     "update": ("dryRun", "fieldManager", "fieldValidation"),
 }
 _BODIES = {

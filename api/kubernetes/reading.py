@@ -23,7 +23,7 @@ from ganger.api.kubernetes.listing import (
 from ganger.api.kubernetes.resource import Resource
 from ganger.api.served_cluster import ServedCluster
 from ganger.api.url_parameters import AT_HELP, MAX_INT64, check_not_future, parse_moment
-from ganger.domain.errors import FieldError
+from ganger.domain.errors import BadRequest, FieldError
 from ganger.domain.kube.kinds import Kind, not_found_error
 from ganger.domain.state.state import State
 from ganger.history.times.moments import Moment
@@ -216,7 +216,7 @@ def _list_metadata(page: ListPage) -> dict[str, Any]:
 
 
 def validate_list_options(query: ListQuery) -> None:
-    """Raise Invalid if a list request has a forbidden combination of query parameters."""
+    """Raise Invalid or BadRequest if a list request has a forbidden combination of query parameters."""
     errors = []
     if match := query.resource_version_match:
         if not query.resource_version:
@@ -234,12 +234,16 @@ def validate_list_options(query: ListQuery) -> None:
     if query.send_initial_events is not None:
         errors.append(faults.forbidden("sendInitialEvents", "sendInitialEvents is forbidden for list"))
     _raise_if_invalid(errors)
+    if query.resume and query.resource_version not in (None, "", "0"):
+        raise BadRequest("specifying resource version is not allowed when using continue")
 
 
 def validate_watch_options(query: ListQuery) -> None:
-    """Raise Invalid for a forbidden combination of watch parameters, BadRequest if `at` is given."""
+    """Raise Invalid for a forbidden combination of watch parameters, BadRequest for `at` or `continue`."""
     if query.at is not None:
         raise bad_value_error("at", query.at, "a watch cannot show the past: use resourceVersion")
+    if query.resume:
+        raise bad_value_error("continue", query.resume, "a watch has no pages: use resourceVersion")
     errors = []
     match = query.resource_version_match or ""
     if query.send_initial_events is not None and match != _NOT_OLDER_THAN:

@@ -7,11 +7,11 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from fastapi import Request
-from fastapi.responses import Response
 
+from ganger.api.errors import bad_value_error
+from ganger.api.kubernetes.media_types import META, only_metadata
 from ganger.api.kubernetes.reading import StateAndTime
 from ganger.api.kubernetes.resource import Resource
-from ganger.api.replies import json_reply
 from ganger.domain.kube.alpha_groups import to_stored_version
 from ganger.domain.kube.kinds import NODE, Kind
 from ganger.domain.state.state import State
@@ -22,58 +22,36 @@ from ganger.tables.status_words import Shown, key_of
 from ganger.tables.table_facts import TableFacts, collect_computed_column_values, table_needs_cluster_state
 from ganger.worker.cluster import Cluster
 
-_META: Final = "meta.k8s.io/v1"
-_TABLE_ACCEPT: Final = {"as": "table", "g": "meta.k8s.io", "v": "v1"}
+_INCLUDED: Final = ("Metadata", "Object", "None")
 
 
 class TableFormat:
-    """Formats responses as tables if the request asks for them, honouring `includeObject`."""
+    """Makes the tables of one request, honouring `includeObject`. Raises BadRequest for an unknown value."""
 
-    def __init__(self, request: Request) -> None:
-        first = request.headers.get("accept", "").partition(",")[0]
-        parameters = dict(part.strip().lower().partition("=")[::2] for part in first.split(";")[1:])
-        self.wanted = _TABLE_ACCEPT.items() <= parameters.items()
-        self._include = request.query_params.get("includeObject", "Metadata")
+    def __init__(self, request: Request, cluster: Cluster, resource: Resource) -> None:
+        self._cluster = cluster
+        self._resource = resource
+        self._include = request.query_params.get("includeObject") or "Metadata"
+        if self._include not in _INCLUDED:
+            raise bad_value_error("includeObject", self._include, f"must be one of {', '.join(_INCLUDED)}")
 
-    def object_reply(
-        self, cluster: Cluster, resource: Resource, shown: dict[str, Any], view: StateAndTime
-    ) -> Response:
-        """Return the response for one object, as a table if the client asked for one."""
-        return json_reply(self.one_row_tables(cluster, resource, [shown], view)[0] if self.wanted else shown)
-
-    def list_reply(
-        self, cluster: Cluster, resource: Resource, listed: dict[str, Any], view: StateAndTime
-    ) -> Response:
-        """Return the response for a list of objects, as a table if the client asked for one."""
-        return json_reply(self.list_body(cluster, resource, listed, view))
-
-    def list_body(
-        self, cluster: Cluster, resource: Resource, listed: dict[str, Any], view: StateAndTime
-    ) -> dict[str, Any]:
-        if not self.wanted:
-            return listed
-        return self._build_table(cluster, resource, listed["items"], view) | {"metadata": listed["metadata"]}
-
-    def one_row_tables(
-        self, cluster: Cluster, resource: Resource, objects: Sequence[Shown], view: StateAndTime
-    ) -> list[dict[str, Any]]:
+    def one_row_tables(self, objects: Sequence[Shown], view: StateAndTime) -> list[dict[str, Any]]:
         """Return a one-row Table for each object, with that object's resourceVersion."""
-        table = self._build_table(cluster, resource, objects, view)
+        table = self.table(objects, view)
         versions = [shown["metadata"].get("resourceVersion", "") for shown in objects]
         return [
             table | {"metadata": {"resourceVersion": version}, "rows": [row]}
             for version, row in zip(versions, table["rows"], strict=True)
         ]
 
-    def _build_table(
-        self, cluster: Cluster, resource: Resource, objects: Sequence[Shown], view: StateAndTime
-    ) -> dict[str, Any]:
+    def table(self, objects: Sequence[Shown], view: StateAndTime) -> dict[str, Any]:
+        resource = self._resource
         stored = [to_stored_version(resource.kind, resource.version, each) for each in objects]
-        facts = _state_values_for_columns(cluster, resource.kind, stored, view)
+        facts = _state_values_for_columns(self._cluster, resource.kind, stored, view)
         table = build_table(resource.kind.name, stored, facts)
         return {
             "kind": "Table",
-            "apiVersion": _META,
+            "apiVersion": META,
             "metadata": {},
             "columnDefinitions": list(map(_column_definition, table.headers)),
             "rows": [
@@ -89,8 +67,7 @@ class TableFormat:
             case "Object":
                 return {"object": shown}
             case _:
-                kind = "PartialObjectMetadata"
-                return {"object": {"kind": kind, "apiVersion": _META, "metadata": shown["metadata"]}}
+                return {"object": only_metadata(shown)}
 
 
 def _state_values_for_columns(

@@ -1,15 +1,18 @@
 """GET of a list with `watch=true`."""
 
 from collections.abc import AsyncIterator, Iterator
+from functools import partial
 from typing import Final
 
 from fastapi.responses import Response
 from starlette.requests import Request
 
 from ganger.api.answer_parts import LIST_THREADS, AnswerInParts, releasing_parts
+from ganger.api.kubernetes.answer_format import AnswerFormat
 from ganger.api.kubernetes.list_cache import Candidates
 from ganger.api.kubernetes.listing import Lister, ListPage
 from ganger.api.kubernetes.long_lists import count_as_held
+from ganger.api.kubernetes.media_types import Shape
 from ganger.api.kubernetes.reading import (
     ListQuery,
     StateAndTime,
@@ -18,10 +21,8 @@ from ganger.api.kubernetes.reading import (
     validate_watch_options,
 )
 from ganger.api.kubernetes.resource import Resource
-from ganger.api.kubernetes.tables import TableFormat
 from ganger.api.kubernetes.watch_stream import (
     INITIAL_EVENTS_END,
-    Form,
     Watch,
     encode_bookmark,
     encode_watch_error,
@@ -47,7 +48,7 @@ def watch_reply(
     resource: Resource,
     namespace: str | None,
     query: ListQuery,
-    tables: TableFormat,
+    answer: AnswerFormat,
 ) -> Response:
     """Return a streaming response of watch events, starting after a resourceVersion or with all objects.
 
@@ -59,7 +60,8 @@ def watch_reply(
         selection=parse_selection(resource, namespace, query),
         bookmarks=query.allow_watch_bookmarks,
         timeout_s=query.timeout_seconds or DEFAULT_TIMEOUT_S,
-        form=_table_converter(served, resource, tables) if tables.wanted else None,
+        form=None if answer.shape is Shape.PLAIN else partial(answer.objects, view=StateAndTime()),
+        has_only_metadata=answer.shape is Shape.METADATA,
     )
     position = parse_resource_version(query.resource_version or "0")
     try:
@@ -86,10 +88,6 @@ async def _stream_watch_lines(
         return
     async for lines in releasing_parts(watch_event_lines(served.broadcast, wanted, position)):
         yield lines
-
-
-def _table_converter(served: ServedCluster, resource: Resource, tables: TableFormat) -> Form:
-    return lambda objects: tables.one_row_tables(served.cluster, resource, objects, StateAndTime())
 
 
 def _sends_initial_events(query: ListQuery, position: int) -> bool:
@@ -119,7 +117,7 @@ def _initial_events_and_position(
         with count_as_held(request, candidates.object_count):
             yield from lister.pages(candidates, encode)
         if query.send_initial_events and wanted.bookmarks:
-            yield encode_bookmark(wanted.resource, candidates.position, {INITIAL_EVENTS_END: "true"})
+            yield encode_bookmark(wanted, candidates.position, {INITIAL_EVENTS_END: "true"})
 
     found = lister.copy_candidates(None, None)
     return pages_of(found), found.position

@@ -15,6 +15,7 @@ from starlette.concurrency import run_in_threadpool
 
 from ganger.api.kubernetes.change_buffer import ChangeBuffer, weigh_changes
 from ganger.api.kubernetes.listing import Selection, matches_selection
+from ganger.api.kubernetes.media_types import only_metadata
 from ganger.api.kubernetes.resource import Resource
 from ganger.api.log_stream import RETRY_S, TRANSIENT_ERRORS, LogGrowthWaiter
 from ganger.domain.errors import Expired, GangerError
@@ -193,6 +194,7 @@ class Watch(msgspec.Struct, frozen=True, kw_only=True):
     bookmarks: bool
     timeout_s: float
     form: Form | None = None
+    has_only_metadata: bool = False
 
 
 async def watch_event_lines(
@@ -211,7 +213,7 @@ async def watch_event_lines(
                     yield encode_watch_events(changes, wanted)
                 if wanted.bookmarks and now() >= due:
                     due = now() + BOOKMARK_S
-                    yield encode_bookmark(wanted.resource, progress.position)
+                    yield encode_bookmark(wanted, progress.position)
     except GangerError as error:
         yield encode_watch_error(error)
 
@@ -236,12 +238,13 @@ def encode_watch_events(changes: Sequence[ObjectChange], wanted: Watch) -> bytes
     return b"".join(_encode_event(kind, shown) for (kind, _), shown in zip(changes, objects, strict=True))
 
 
-def encode_bookmark(resource: Resource, position: int, annotations: Mapping[str, str] | None = None) -> bytes:
+def encode_bookmark(wanted: Watch, position: int, annotations: Mapping[str, str] | None = None) -> bytes:
     """Encode a BOOKMARK line: all changes up to `position` were sent."""
     metadata: dict[str, Any] = {"resourceVersion": str(position), "creationTimestamp": None}
     if annotations:
         metadata["annotations"] = annotations
-    return _encode_event("BOOKMARK", resource.with_type_meta({"metadata": metadata}))
+    mark = wanted.resource.with_type_meta({"metadata": metadata})
+    return _encode_event("BOOKMARK", only_metadata(mark) if wanted.has_only_metadata else mark)
 
 
 def encode_watch_error(error: GangerError) -> bytes:

@@ -6,18 +6,17 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from functools import partial
 from typing import Any, Final, TypeVar
 
-import msgspec
 from fastapi.responses import Response
 
 from ganger.api.bodies import ensure_type_meta, json_size
 from ganger.api.body_turns import MAX_BODY_BYTES, SMALL_BODY_BYTES, BodyTurn
-from ganger.api.errors import RequestEntityTooLarge, bad_value_error
+from ganger.api.errors import RequestEntityTooLarge
+from ganger.api.kubernetes.delete_options import DeleteOptions, Preconditions
 from ganger.api.kubernetes.patches import Change
 from ganger.api.kubernetes.resource import Resource
 from ganger.api.kubernetes.unknown_fields import FieldValidation
 from ganger.api.replies import json_reply
 from ganger.api.served_cluster import ServedCluster
-from ganger.api.url_parameters import MAX_INT64
 from ganger.domain.errors import BadRequest, NotFound, drop_tracebacks
 from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.alpha_groups import to_stored_version, with_alpha_version_of
@@ -37,44 +36,6 @@ _EARLY_ADMISSION: Final = ThreadPoolExecutor(2, "admission")
 
 class _LargeObject(Exception):
     """The stored object is too large to admit its update under the cluster's lock."""
-
-
-class Preconditions(msgspec.Struct, frozen=True, rename="camel"):
-    """Values that the object must have; otherwise it is not deleted."""
-
-    uid: str | None = None
-    resource_version: str | None = None
-
-
-class DeleteOptions(msgspec.Struct, frozen=True, rename="camel"):
-    """The supported fields of Kubernetes' DeleteOptions.
-
-    If `grace_period_seconds` is None, the object's grace period applies. Objects have no owners here, so
-    propagationPolicy and orphanDependents have no effect.
-    """
-
-    grace_period_seconds: int | None = None
-    preconditions: Preconditions = Preconditions()
-    dry_run: list[str] = []
-
-
-def parse_delete_options(body: Mapping[str, Any] | None, *, grace: int | None) -> DeleteOptions:
-    """Parse the body as DeleteOptions; a grace period in the URL overrides it. Raises BadRequest."""
-    options = _options_from_body(body or {})
-    if grace is None:
-        return options
-    return msgspec.structs.replace(options, grace_period_seconds=grace)
-
-
-def _options_from_body(body: Mapping[str, Any]) -> DeleteOptions:
-    if body.get("kind", "DeleteOptions") != "DeleteOptions":
-        raise bad_value_error("kind", body["kind"], "must be DeleteOptions")
-    try:
-        return msgspec.convert(
-            {key: value for key, value in body.items() if value is not None}, DeleteOptions
-        )
-    except msgspec.ValidationError as error:
-        raise BadRequest(f"DeleteOptions: {error}") from error
 
 
 class DeleteRequest:
@@ -226,10 +187,6 @@ async def delete(
     """
     kind = resource.kind
     grace = options.grace_period_seconds
-    if grace is not None and grace < 0:
-        raise bad_value_error("gracePeriodSeconds", grace, "must be greater than or equal to 0")
-    if grace is not None and grace > MAX_INT64:
-        raise bad_value_error("gracePeriodSeconds", grace, f"must be less than or equal to {MAX_INT64}")
     deletion = DeleteRequest(
         kind, kind.key_of(namespace, name), grace=grace, preconditions=options.preconditions
     )

@@ -3,11 +3,12 @@
 from collections.abc import Iterable
 from typing import Annotated, Any
 
-from fastapi import APIRouter, Header
+from fastapi import APIRouter, Depends, Header
 from fastapi.responses import Response
 
 from ganger.api.errors import NotAcceptable, unknown_route_error
 from ganger.api.kubernetes import openapi
+from ganger.api.kubernetes.media_types import require_plain_json
 from ganger.api.kubernetes.resource import Resource, stored_and_event_resources
 from ganger.api.replies import JSON, json_reply
 from ganger.domain.scheduler_version import VERSION
@@ -20,10 +21,12 @@ _STATUS_VERBS = ("get", "patch", "update")
 _BUILD_FIELDS = ("buildDate", "compiler", "gitCommit", "gitTreeState", "goVersion", "platform")
 """Fields that clients expect in `/version`; they are empty here."""
 
+_ONLY_JSON = [Depends(require_plain_json)]
+
 router = APIRouter(tags=["discovery"])
 
 
-@router.get("/version", summary="The version of the API")
+@router.get("/version", summary="The version of the API", dependencies=_ONLY_JSON)
 async def version() -> Response:
     """The version of Kubernetes whose API this server serves. `gitVersion` includes ganger's version."""
     major, minor = KUBERNETES_VERSION
@@ -31,19 +34,19 @@ async def version() -> Response:
     return json_reply(dict.fromkeys(_BUILD_FIELDS, "") | shown)
 
 
-@router.get("/api", summary="Versions of the core API")
+@router.get("/api", summary="Versions of the core API", dependencies=_ONLY_JSON)
 async def core_versions() -> Response:
     """`v1`."""
     return json_reply({"kind": "APIVersions", "versions": ["v1"], "serverAddressByClientCIDRs": []})
 
 
-@router.get("/apis", summary="API groups")
+@router.get("/apis", summary="API groups", dependencies=_ONLY_JSON)
 async def groups() -> Response:
     """Every group with its versions, the preferred one first."""
     return json_reply({"kind": "APIGroupList", "apiVersion": "v1", "groups": _api_groups()})
 
 
-@router.get("/apis/{group}", summary="One API group")
+@router.get("/apis/{group}", summary="One API group", dependencies=_ONLY_JSON)
 async def group(group: str) -> Response:
     """A group with its versions."""
     for found in _api_groups():
@@ -52,13 +55,13 @@ async def group(group: str) -> Response:
     raise unknown_route_error()
 
 
-@router.get("/api/v1", summary="Resources of the core API")
+@router.get("/api/v1", summary="Resources of the core API", dependencies=_ONLY_JSON)
 async def core_resources() -> Response:
     """Each resource with its verbs."""
     return json_reply(_api_resource_list("v1"))
 
 
-@router.get("/apis/{group}/{version}", summary="Resources of a group in a version")
+@router.get("/apis/{group}/{version}", summary="Resources of a group in a version", dependencies=_ONLY_JSON)
 async def group_resources(group: str, version: str) -> Response:
     """Each resource with its verbs."""
     found = _api_resource_list(f"{group}/{version}")
@@ -77,19 +80,21 @@ async def openapi_2(accept: Annotated[str, Header()] = "*/*") -> Response:
     return json_reply(openapi.v2_document())
 
 
-@router.get("/openapi/v3", summary="Paths of the OpenAPI documents")
+@router.get("/openapi/v3", summary="Paths of the OpenAPI documents", dependencies=_ONLY_JSON)
 async def openapi_index() -> Response:
     """One document for each API group and version."""
     return json_reply(openapi.v3_index())
 
 
-@router.get("/openapi/v3/api/{version}", summary="OpenAPI of the core API")
+@router.get("/openapi/v3/api/{version}", summary="OpenAPI of the core API", dependencies=_ONLY_JSON)
 async def core_openapi(version: str) -> Response:
     """Only what Kubernetes' clients need; `/openapi.json` has all routes."""
     return _openapi_response(f"api/{version}")
 
 
-@router.get("/openapi/v3/apis/{group}/{version}", summary="OpenAPI of a group in a version")
+@router.get(
+    "/openapi/v3/apis/{group}/{version}", summary="OpenAPI of a group in a version", dependencies=_ONLY_JSON
+)
 async def group_openapi(group: str, version: str) -> Response:
     """The OpenAPI document of one version of an API group."""
     return _openapi_response(f"apis/{group}/{version}")

@@ -10,6 +10,7 @@ from fastapi.responses import Response
 
 from ganger.api.concurrency_limits import LogScanRoute
 from ganger.api.errors import MethodNotAllowed
+from ganger.api.kubernetes.answer_format import AnswerFormat
 from ganger.api.kubernetes.listing import (
     ContinueToken,
     FieldSelector,
@@ -29,8 +30,9 @@ from ganger.api.kubernetes.reading import (
     requested_moment,
     validate_list_options,
 )
+from ganger.api.kubernetes.refused_options import refuse_options
 from ganger.api.kubernetes.resource import CORE_EVENTS, GROUP_EVENTS, Resource
-from ganger.api.kubernetes.tables import TableFormat
+from ganger.api.replies import json_reply
 from ganger.api.schemas import Object, ObjectList, openapi_responses
 from ganger.api.served_cluster import ExistingCluster, ServedCluster
 from ganger.api.url_parameters import check_not_future
@@ -42,7 +44,7 @@ from ganger.interpreting.admission.label_selectors import matches_labels
 from ganger.interpreting.describing.kube_events import KubeEvent
 from ganger.worker.cluster import Cluster
 
-_ERROR_CODES = (400, 404, 405, 410, 422, 429)
+_ERROR_CODES = (400, 404, 405, 406, 410, 422, 429)
 
 Get = Annotated[GetQuery, Query()]
 List = Annotated[ListQuery, Query()]
@@ -59,10 +61,12 @@ def _build_router(resource: Resource) -> APIRouter:
     def list_response(
         request: Request, served: ServedCluster, namespace: str | None, query: ListQuery
     ) -> Response:
+        refuse_options(request, "list")
         _validate_list_query(query)
+        answer = AnswerFormat(request, served.cluster, resource, is_list=True)
         then = moment_from_query(served.cluster, query)
         found = _list_events(served, resource, namespace, query, then)
-        return TableFormat(request).list_reply(served.cluster, resource, found, StateAndTime(now=then.now))
+        return json_reply(answer.list_body(found, StateAndTime(now=then.now)))
 
     @router.get(
         resource.collection, summary="List events", responses=openapi_responses(ObjectList, *_ERROR_CODES)
@@ -80,9 +84,11 @@ def _build_router(resource: Resource) -> APIRouter:
 
     @router.get(resource.item, summary="Read an Event", responses=openapi_responses(Object, *_ERROR_CODES))
     def read(request: Request, served: ExistingCluster, namespace: str, name: str, query: Get) -> Response:
+        refuse_options(request, "get")
+        answer = AnswerFormat(request, served.cluster, resource, is_list=False)
         then = moment_from_query(served.cluster, query)
         found = _get_event(served.cluster, resource, namespace, name, then)
-        return TableFormat(request).object_reply(served.cluster, resource, found, StateAndTime(now=then.now))
+        return json_reply(answer.objects([found], StateAndTime(now=then.now))[0])
 
     return router
 

@@ -18,8 +18,16 @@ from ganger.api.concurrency_limits import (
     needs_past_state,
 )
 from ganger.api.kubernetes import writing
+from ganger.api.kubernetes.answer_format import AnswerFormat
+from ganger.api.kubernetes.delete_options import (
+    DeleteOneQuery,
+    DeleteQuery,
+    parse_delete_options,
+    refuse_if_dependents,
+)
 from ganger.api.kubernetes.listing import Lister, ListPage
 from ganger.api.kubernetes.long_lists import whole_list_reply
+from ganger.api.kubernetes.media_types import Shape, require_plain_json
 from ganger.api.kubernetes.object_schemas import (
     PATCH_BODY,
     UNTYPED_BODY,
@@ -41,25 +49,23 @@ from ganger.api.kubernetes.reading import (
     resolve_state_and_time,
     validate_list_options,
 )
+from ganger.api.kubernetes.refused_options import refuse_options
 from ganger.api.kubernetes.resource import Resource, stored_resources
-from ganger.api.kubernetes.tables import TableFormat
 from ganger.api.kubernetes.unknown_fields import MODES, FieldValidation, parse_field_validation
 from ganger.api.kubernetes.watch_start import watch_reply
-from ganger.api.kubernetes.writing import make_put_transform, parse_delete_options
+from ganger.api.kubernetes.writing import make_put_transform
+from ganger.api.replies import json_reply
 from ganger.api.schemas import Object, openapi_responses
 from ganger.api.served_cluster import AnyCluster, ExistingCluster, ServedCluster
+from ganger.api.url_parameters import DRY_RUN_HELP
 from ganger.tables.table_facts import table_needs_cluster_state
 
-DRY_RUN_HELP = "`All`: validate, and change nothing"
-GRACE_HELP = "0: at once; default: that of the object"
-
-_READ_ERRORS = (400, 404, 410, 422, 429)
-_WRITE_ERRORS = (400, 403, 404, 409, 413, 415, 422, 429)
+_READ_ERRORS = (400, 404, 406, 410, 422, 429)
+_WRITE_ERRORS = (400, 403, 404, 406, 409, 413, 415, 422, 429)
 
 Get = Annotated[GetQuery, Query()]
 List = Annotated[ListQuery, Query()]
 DryRun = Annotated[list[str] | None, Query(alias="dryRun", description=DRY_RUN_HELP)]
-Grace = Annotated[int | None, Query(alias="gracePeriodSeconds", description=GRACE_HELP)]
 
 
 class WriteQuery(BaseModel):
@@ -73,14 +79,12 @@ class WriteQuery(BaseModel):
     )
 
 
-class ClearQuery(Selectors):
+class ClearQuery(DeleteQuery, Selectors):
     """The parameters of a request that deletes the objects of a list."""
-
-    dry_run: list[str] | None = Field(None, alias="dryRun", description=DRY_RUN_HELP)
-    grace_period_seconds: int | None = Field(None, alias="gracePeriodSeconds", description=GRACE_HELP)
 
 
 Clearing = Annotated[ClearQuery, Query()]
+Deleting = Annotated[DeleteOneQuery, Query()]
 Options = Annotated[WriteQuery, Query()]
 
 
@@ -139,20 +143,19 @@ def _is_expensive_list_request(count: int, query: ListQuery) -> bool:
 def _list_or_watch(
     request: Request, served: ServedCluster, resource: Resource, namespace: str | None, query: ListQuery
 ) -> Response:
-    tables = TableFormat(request)
+    refuse_options(request, "list")
+    answer = AnswerFormat(request, served.cluster, resource, is_list=not query.watch)
     if query.watch:
-        return watch_reply(request, served, resource, namespace, query, tables)
+        return watch_reply(request, served, resource, namespace, query, answer)
     validate_list_options(query)
-    needs_state = tables.wanted and table_needs_cluster_state(resource.kind)
+    needs_state = answer.shape is Shape.TABLE and table_needs_cluster_state(resource.kind)
     opened = read_list_page(served, resource, namespace, query, needs_state=needs_state)
     if query.limit:
-        return tables.list_reply(
-            served.cluster, resource, page_to_list_body(opened.page, resource), opened.view
-        )
+        return json_reply(answer.list_body(page_to_list_body(opened.page, resource), opened.view))
     if needs_state and opened.page.resume is not None and opened.view.state is None:
         with served.cluster.lock:  # the columns depend on the State, and all pages must have the same
             opened = opened._replace(view=StateAndTime(served.cluster.state.fork(share_pods=False)))
-    form = partial(tables.list_body, served.cluster, resource, view=opened.view)
+    form = partial(answer.list_body, view=opened.view)
     return whole_list_reply(request, resource, opened, form)
 
 
@@ -166,9 +169,11 @@ def _add_get_route(router: APIRouter, resource: Resource, path: str, called: str
         openapi_extra=_openapi_extra(resource),
     )
     def read(request: Request, served: ExistingCluster, name: str, query: Get) -> Response:
+        refuse_options(request, "get")
+        answer = AnswerFormat(request, served.cluster, resource, is_list=False)
         view = resolve_state_and_time(served.cluster, query)
         shown = get_object(served.cluster, resource, _path_namespace(request), name, view)
-        return TableFormat(request).object_reply(served.cluster, resource, shown, view)
+        return json_reply(answer.objects([shown], view)[0])
 
 
 def _add_write_routes(router: APIRouter, resource: Resource) -> None:
@@ -182,6 +187,7 @@ def _add_write_routes(router: APIRouter, resource: Resource) -> None:
         openapi_extra=_openapi_extra(resource, body=object_request_body(resource)),
     )
     async def create(request: Request, served: AnyCluster, options: Options) -> Response:
+        await require_plain_json(request)
         manifest = await read_manifest(request, kind, resource.api_version)
         unknown = FieldValidation(resource, parse_field_validation(options.field_validation))
         dry = writing.is_dry_run(options.dry_run)
@@ -198,12 +204,14 @@ def _add_write_routes(router: APIRouter, resource: Resource) -> None:
         responses=openapi_responses(Object, *_WRITE_ERRORS),  # the object, or a Status if it is gone
         openapi_extra=_openapi_extra(resource, body=UNTYPED_BODY),
     )
-    async def delete(
-        request: Request, served: ExistingCluster, name: str, dry_run: DryRun = None, grace: Grace = None
-    ) -> Response:
-        options = parse_delete_options(await parse_body_object(request), grace=grace)
-        dry = writing.is_dry_run([*options.dry_run, *(dry_run or ())])
-        return await writing.delete(served, resource, _path_namespace(request), name, options, dry_run=dry)
+    async def delete(request: Request, served: ExistingCluster, name: str, query: Deleting) -> Response:
+        await require_plain_json(request)
+        options = parse_delete_options(await parse_body_object(request), query)
+        dry, place = writing.is_dry_run(options.dry_run), _path_namespace(request)
+        if options.concerns_dependents:
+            owner = await run_in_threadpool(get_object, served.cluster, resource, place, name, StateAndTime())
+            await _refuse_if_dependents(request, served, {owner["metadata"]["uid"]}, options.policy)
+        return await writing.delete(served, resource, place, name, options, dry_run=dry)
 
 
 def _add_delete_collection_route(router: APIRouter, resource: Resource) -> None:
@@ -214,11 +222,16 @@ def _add_delete_collection_route(router: APIRouter, resource: Resource) -> None:
         openapi_extra=_openapi_extra(resource, body=UNTYPED_BODY),
     )
     async def clear(request: Request, served: ExistingCluster, query: Clearing) -> Response:
-        options = parse_delete_options(await parse_body_object(request), grace=query.grace_period_seconds)
-        dry = writing.is_dry_run([*options.dry_run, *(query.dry_run or ())])
+        await require_plain_json(request)
+        refuse_options(request, "deletecollection")
+        options = parse_delete_options(await parse_body_object(request), query)
+        dry = writing.is_dry_run(options.dry_run)
         selection = parse_selection(resource, _path_namespace(request), query)
         lister = Lister(served.cluster, selection, served.lists)
         found = await run_in_threadpool(lister.copy_candidates, None, None)
+        if options.concerns_dependents:
+            uids = {uid async for page in LIST_THREADS.iterate(lister.pages(found, _uids)) for uid in page}
+            await _refuse_if_dependents(request, served, uids, options.policy)
         async for names in LIST_THREADS.iterate(lister.pages(found, _namespaces_and_names)):
             await writing.delete_each(served, resource, names, options, dry_run=dry)
         return await LIST_THREADS.run(
@@ -226,6 +239,15 @@ def _add_delete_collection_route(router: APIRouter, resource: Resource) -> None:
                 request, resource, OpenList(lister, found, lister.page(found), StateAndTime())
             )
         )
+
+
+async def _refuse_if_dependents(request: Request, served: ServedCluster, uids: set[str], policy: str) -> None:
+    async with concurrency_limits_of(request).lists.acquire(request):
+        await run_in_threadpool(refuse_if_dependents, served, _path_namespace(request), uids, policy)
+
+
+def _uids(page: ListPage) -> list[str]:
+    return [each["metadata"]["uid"] for each in page.items]
 
 
 def _namespaces_and_names(page: ListPage) -> list[tuple[str | None, str]]:
@@ -262,6 +284,7 @@ def _add_put_and_patch_routes(
         openapi_extra=_openapi_extra(resource, body=object_request_body(resource)),
     )
     async def replace(request: Request, served: ExistingCluster, name: str, options: Options) -> Response:
+        await require_plain_json(request)
         manifest = await read_manifest(request, kind, resource.api_version)
         change = make_put_transform(manifest, name)
         is_small = json_size(manifest) < SMALL_BODY_BYTES
@@ -274,7 +297,9 @@ def _add_put_and_patch_routes(
         openapi_extra=_openapi_extra(resource, body=PATCH_BODY),
     )
     async def patch(request: Request, served: ExistingCluster, name: str, options: Options) -> Response:
+        await require_plain_json(request)
         patch = await read_patch(request, kind)
+        refuse_options(request, "patch")
         return await apply_change(
             request, served, name, options, patch.change, patch.text, is_small=patch.is_small
         )

@@ -227,3 +227,15 @@ def test_kubectl_applies_a_list_and_the_server_checks_its_fields(kubectl: Kubect
     printed = kubectl("apply -f list.yaml --dry-run=server", code=1)
     assert "node/listed created" in printed
     assert 'unknown field "spec.typo"' in printed
+
+
+def test_kubectl_cannot_orphan_dependents(kubectl: Kubectl) -> None:
+    kubectl.write("owner.yaml", pod("owner", cpu="999"))
+    uid = kubectl("create -f owner.yaml -o jsonpath={.metadata.uid}")
+    child = pod("child", cpu="999")
+    child["metadata"]["ownerReferences"] = [{"apiVersion": "v1", "kind": "Pod", "name": "owner", "uid": uid}]
+    kubectl.write("child.yaml", child)
+    kubectl("create -f child.yaml")
+    assert "there are dependent pods" in kubectl("delete pod owner --cascade=orphan", code=1)
+    kubectl("delete pod child --cascade=foreground --request-timeout=30s")
+    kubectl("delete pod owner --cascade=orphan")

@@ -144,7 +144,7 @@ def test_table_watch_of_pod_groups_shows_pod_counts_and_status(
 
 @pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
-    "accept", ["*/*", "application/json", "application/json;as=Table", f"text/html,{TABLE}"]
+    "accept", ["*/*", "application/json", "application/json;as=Table,*/*", f"application/json,{TABLE}"]
 )
 def test_accept_header_not_preferring_a_table_gets_plain_objects(full: Api, accept: str) -> None:
     assert full.get(f"{PODS}/p", Accept=accept)["kind"] == "Pod"
