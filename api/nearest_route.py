@@ -9,7 +9,7 @@ from difflib import SequenceMatcher
 from typing import Final, NamedTuple
 
 from ganger.api.kubernetes.resource import Resource
-from ganger.domain.kube.kinds import KINDS, NAMESPACE, find_kind
+from ganger.domain.kube.kinds import KINDS, NAMESPACE, POD_GROUP, find_kind, is_word_for_gangs
 from ganger.domain.kube.phrase import Ref
 from ganger.history.lookup.made_by import is_workload_kind
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
@@ -63,6 +63,8 @@ async def find_nearest_path(
     if len(path) > _MAX_PATH_LENGTH:
         return None
     fixed = sorted(each for each in routes if "{" not in each.replace(_POSITION, ""))
+    if is_word_for_gangs(path.removeprefix("/")):
+        return Suggestion(Resource(POD_GROUP, POD_GROUP.version).everywhere)
     path = _with_root_corrected(path)
     below_root = _ANY_ROOT.sub("", path)
     corrected = _correct_spelling(API_ROOT + below_root, fixed, at_least=1) if below_root else None
@@ -75,6 +77,13 @@ async def find_nearest_path(
         return Suggestion(corrected)
     words = [word for word in below_root.split("/") if word]
     return await _suggest_for_object(path, words, routes, locate, namespace) if words else None
+
+
+def form_of_bare_question(path: str) -> str | None:
+    """Return the template of the route if `path` is a question about an object, without the object."""
+    question = _ANY_ROOT.sub("", path).removeprefix("/")
+    own = f"{API_ROOT}/namespaces/{UNKNOWN_NAMESPACE}/{{kind}}/{{name}}"
+    return f"{own}/{question}" if question in _OF_OBJECTS else None
 
 
 def _with_root_corrected(path: str) -> str:
@@ -120,7 +129,9 @@ async def _suggest_for_object(
 ) -> Suggestion | None:
     """Read `words` as the name of an object, with or without a question about it."""
     question, rest = _split_question(words, routes)
-    if _is_of_kubernetes(path) and question in ("", "log"):  # Kubernetes has such paths, with other meanings
+    is_of_gang = len(words) in _WORDS_OF_A_NAME and is_word_for_gangs(words[-2])
+    # Kubernetes has such paths, with other meanings.
+    if _is_of_kubernetes(path) and question in ("", "log") and not is_of_gang:
         return None
     given = _parse_name(rest)
     if given is None:
@@ -182,6 +193,8 @@ def _correct_kind(word: str) -> str:
     """Return `word` if it is a kind, or else the kind that it misspells; empty if there is none."""
     if _is_known_kind(word):
         return word
+    if is_word_for_gangs(word):
+        return POD_GROUP.plural
     return _nearest_word(word, (kind.plural for kind in KINDS), _MIN_SIMILARITY_OF_KIND)
 
 

@@ -12,7 +12,7 @@ from fastapi.routing import APIRoute, iter_route_contexts
 from ganger.api.access import CLUSTER_KEY, access_policy_of
 from ganger.api.concurrency_limits import run_in_question_slot
 from ganger.api.errors import UnknownPath, WrongPath, error_response, unknown_route_error
-from ganger.api.nearest_route import API_ROOT, Suggestion, find_nearest_path
+from ganger.api.nearest_route import API_ROOT, Suggestion, find_nearest_path, form_of_bare_question
 from ganger.api.served_cluster import get_existing_cluster
 from ganger.api.subjects import resolve_parameter
 from ganger.api.url_parameters import query_parameter_names, required_parameter_names
@@ -38,7 +38,7 @@ async def _handle_wrong_path(request: Request, error: Exception) -> Response:
 
 async def with_suggestion(request: Request, error: WrongPath) -> NotFound:
     """Return `error` with the path that the request most likely means, or else with where to look."""
-    path = request.scope["path"]
+    path, prefix = request.scope["path"], cluster_prefix_of(request)
     routes = _routes_of(request.app)
     parameters = {each.path: query_parameter_names(each) for each in routes}
     namespace = request.query_params.get("namespace", "")
@@ -47,8 +47,10 @@ async def with_suggestion(request: Request, error: WrongPath) -> NotFound:
         advice = f"did you mean {meant}?"
     elif not isinstance(error, UnknownPath):
         return error
+    elif form := form_of_bare_question(path):
+        advice = f"name an object: {prefix}{form}; {prefix}{API_ROOT} lists the routes"
     elif path.startswith("/ganger"):
-        advice = f"{cluster_prefix_of(request)}{API_ROOT} lists the routes"
+        advice = f"{prefix}{API_ROOT} lists the routes"
     else:
         return unknown_route_error(path)
     return NotFound(f"{error}; {advice}", kind=error.kind)

@@ -88,7 +88,8 @@ if not TYPE_CHECKING:  # else a type checker would accept any name
             return import_module(f"ganger.{name}")
         if name == "__version__":
             return import_module("ganger.domain.scheduler_version").VERSION
-        raise AttributeError(f"module 'ganger' has no attribute {name!r}")
+        start = "ganger.open(PATH) opens a log or a store, and ganger.open(context=NAME) a running cluster"
+        raise AttributeError(f"module 'ganger' has no attribute {name!r}: {start}")
 
     def __dir__() -> list[str]:
         return sorted({*globals(), *_MODULES, "__version__"})

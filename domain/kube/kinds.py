@@ -300,9 +300,15 @@ def kind_or_event_named(text: str) -> Kind:
     return kind
 
 
+def is_word_for_gangs(text: str) -> bool:
+    """Whether `text` is the everyday word for PodGroups, which is not the name of a kind."""
+    return text.lower() in ("gang", "gangs")
+
+
 def _unknown_kind_error(text: str, known: Iterable[Kind]) -> NotFound:
     names = ", ".join(kind.plural for kind in known)
-    return NotFound(f'the server doesn\'t have a resource type "{text}" (it has {names})', kind=text)
+    advice = "a gang is a PodGroup: use podgroups" if is_word_for_gangs(text) else f"it has {names}"
+    return NotFound(f'the server doesn\'t have a resource type "{text}" ({advice})', kind=text)
 
 
 def kind_of(manifest: Mapping[str, Any]) -> Kind:

@@ -95,14 +95,26 @@ _GROUPS = ("config", "db", "log")
 _SYNONYMS = {
     "attempts": "rejections",
     "audit": "rejections",
+    "cluster-info": "get nodes",
     "create": "apply",
     "decisions": "rejections",
     "events": "get events",
     "explain": "why",
     "help": "--help",
     "list": "get",
+    "logs": "history",
+    "rollout": "history",
+    "status": "get all",
+    "top": "report",
 }
 """The commands for words that users know from kubectl, the manual or the web page."""
+
+_INSTEAD_OF_KUBECTL_OPTION = {
+    ("delete", "--force"): "--grace-period=0 alone deletes at once",
+    ("get", "--sort-by"): "sort the output of -o json, as with jq '.items | sort_by(.metadata.name)'",
+    ("version", "--client"): "leave it out, since this command asks no server",
+}
+"""What to do instead, by a command and an option that it has only in kubectl."""
 
 
 class LazyCommands(click.Group):
@@ -289,12 +301,11 @@ def _escape_unencodable(error: UnicodeError) -> tuple[str, int]:
 def _usage_error_with_help_hint(error: click.ClickException) -> str:
     message = format_usage_error(error)
     context = error.ctx if isinstance(error, click.UsageError) else None
-    if (
-        context
-        and isinstance(error, click.NoSuchOption)
-        and is_kubectl_plugin_flag(error.option_name, context.command)
-    ):
-        return f"no such option {error.option_name!r} here: give kubectl's flags to `kubectl ganger`"
+    if context and isinstance(error, click.NoSuchOption):
+        if is_kubectl_plugin_flag(error.option_name, context.command):
+            return f"no such option {error.option_name!r} here: give kubectl's flags to `kubectl ganger`"
+        if instead := _INSTEAD_OF_KUBECTL_OPTION.get((context.info_name or "", error.option_name)):
+            return f"no such option {error.option_name!r}: {instead}"
     return message if context is None else f"{message} (see `{context.command_path} --help`)"
 
 

@@ -21,6 +21,7 @@ from ganger.library.arguments import (
     to_manifest_inputs,
     to_moment_argument,
 )
+from ganger.library.habits import NamesRightForm
 from ganger.questions.errors import CannotDo
 from ganger.questions.local_questions import LocalQuestions
 from ganger.questions.manifest_files import read_configuration
@@ -44,7 +45,7 @@ if TYPE_CHECKING:
     from ganger.why.answer.explanation import Explanation
 
 
-class ClusterQuestions(ABC):
+class ClusterQuestions(NamesRightForm, ABC):
     """The questions of every cluster in Python: that of `ganger.open`, and those of `ganger.testing`.
 
     A name is `KIND/NAME` or a name alone, as on the command line. A point in time is a position of the log, a

@@ -12,6 +12,7 @@ from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
 from ganger.library.arguments import silence_cli_output
 from ganger.library.cluster_questions import ClusterQuestions
+from ganger.library.habits import EventList, NotASequence
 from ganger.questions.errors import CannotDo
 from ganger.questions.named_objects import Purpose, resolve_name
 from ganger.questions.settings import Settings
@@ -21,7 +22,7 @@ from ganger.sources.api_server.opening import needs_kind_discovery
 from ganger.worker.cluster import Cluster
 
 
-class OpenedCluster(ClusterQuestions):
+class OpenedCluster(ClusterQuestions, NotASequence):
     """A cluster from `ganger.open`. It is closed by `with`, by `close`, or when it is no longer used."""
 
     def __init__(self, settings: Settings, namespace: str) -> None:
@@ -47,7 +48,7 @@ class OpenedCluster(ClusterQuestions):
     def events(self) -> list[Event]:
         """Read the events that the log still has, oldest first."""
         with silence_cli_output(), self._open_for_question() as cluster:
-            return cluster.read_all_events()
+            return EventList(cluster.read_all_events())
 
     @property
     def state(self) -> State:

@@ -1,6 +1,6 @@
 """Reads the short forms in which a test can give objects, their keys and durations to a cluster."""
 
-from collections.abc import Iterable, Iterator, Sequence, ValuesView
+from collections.abc import Iterable, Iterator, Mapping, Sequence, ValuesView
 from datetime import timedelta
 from math import inf
 from typing import Any, TypeAlias, cast
@@ -8,7 +8,7 @@ from typing import Any, TypeAlias, cast
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
-from ganger.interpreting.admission.given_objects import ManifestOrModel
+from ganger.interpreting.admission.given_objects import ManifestOrModel, ObjectModel
 from ganger.questions.errors import CannotDo
 from ganger.questions.settings import DEFAULT_NAMESPACE
 
@@ -17,10 +17,15 @@ Manifests: TypeAlias = "ManifestOrModel | Iterable[Manifests]"
 
 
 def as_flat_list(manifests: Manifests) -> list[Any]:
-    """Return the objects as one list. Any other value counts as an object, so that admission refuses it."""
-    is_collection = isinstance(manifests, Sequence | Iterator | ValuesView) and not isinstance(manifests, str)
-    if not is_collection:
-        return [manifests]
+    """Return the objects as one list. Raises GangerError for a value that is neither object nor list."""
+    given: object = manifests
+    if not isinstance(given, Sequence | Iterator | ValuesView) or isinstance(given, str | bytes):
+        if isinstance(given, Mapping | ObjectModel):
+            return [given]
+        raise CannotDo(
+            f"an object must be a dict or a model of ganger.models, not {type(given).__name__}: "
+            "for a file, pass yaml.safe_load_all(Path(FILE).read_text())"
+        )
     return [manifest for each in cast(Iterable[Manifests], manifests) for manifest in as_flat_list(each)]
 
 

@@ -74,6 +74,9 @@ SUGGESTIONS = {
     "/ganger/v1/namespaces/ml/rejections": "/ganger/v1/rejections?namespace=ml",
     "/podgroups/train/attempts?limit=1": "/ganger/v1/attempts?object=podgroups/ml/train&limit=1",
     "/ganger/v1/namespaces/ml/report": "/ganger/v1/report?namespace=ml",
+    "/gangs": f"{SCHEDULING}/podgroups",
+    "/gangs/train/why": f"/ganger/v1/{GANG}/why",
+    "/api/v1/namespaces/ml/gangs/train": f"{SCHEDULING}/{GANG}",
     "/ui/podgroups/train": f"/ui/{GANG}",
     "/ui/namespaces/ml/nodes/n1": "/ui/nodes/n1",
     "/clusters/b/ui/decision": "/clusters/b/ui/decisions",
@@ -118,6 +121,12 @@ def test_no_combination_of_likely_words_gets_a_suggestion_in_vain(cluster: Api) 
 )
 def test_without_a_path_that_leads_there_the_answer_names_the_index(cluster: Api, path: str) -> None:
     assert cluster.refused("GET", path)[2].endswith("; /ganger/v1 lists the routes")
+
+
+@pytest.mark.parametrize("path", ["/history", "/history?since=1h", "/ganger/v1/history"])
+def test_a_question_without_an_object_names_the_form_of_its_route(cluster: Api, path: str) -> None:
+    form = re.search(r"name an object: (\S+);", cluster.refused("GET", path)[2])[1]
+    assert form.format(namespace="ml", kind="podgroups", name="train") == HISTORY
 
 
 def test_what_kubernetes_has_and_this_server_lacks_gets_no_guess(cluster: Api) -> None:

@@ -148,12 +148,38 @@ def test_why_at_a_past_time_on_a_dump_points_to_ganger_record(ganger):
         ("export", "log export"),
         ("bakup", "db backup"),
         ("explain", "why"),
+        ("logs", "history"),
+        ("rollout", "history"),
+        ("status", "get all"),
+        ("cluster-info", "get nodes"),
+        ("top", "report"),
         ("rej", "rejections"),
         ("WHY", "why"),
     ],
 )
 def test_an_unknown_command_names_the_nearest(ganger: Ganger, word: str, meant: str) -> None:
     assert f"Did you mean {meant!r}?" in ganger.error(word)
+
+
+@pytest.mark.parametrize(
+    ("words", "form"),
+    [
+        ("get pods --sort-by=.metadata.name", "sort the output of -o json"),
+        ("delete pod a --force", "--grace-period=0 alone"),
+        ("version --client", "leave it out"),
+    ],
+)
+def test_an_option_of_kubectl_names_what_to_do_instead(ganger: Ganger, words: str, form: str) -> None:
+    assert form in ganger.error(*words.split())
+
+
+@pytest.mark.parametrize(
+    "words", ["get gangs", "describe gang llama", "history gang/llama", "why gang/llama"]
+)
+def test_gang_as_a_kind_points_to_podgroups(ganger: Ganger, file: str, words: str) -> None:
+    done = ganger(*words.split(), "-f", file)
+    assert done.code == 2
+    assert "use podgroups" in done.err
 
 
 @pytest.mark.parametrize("level", ["0", "1"])
