@@ -316,10 +316,7 @@ class Batch:
             raise forbidden_error(NAMESPACE, name, "this namespace may not be deleted")
         stored = self.get(NAMESPACE.name, name)
         if stored is not None and self.has_objects_in(name):
-            finalizers = dict.fromkeys((*(stored["metadata"].get("finalizers") or ()), NAMESPACE_FINALIZER))
-            metadata = {**stored["metadata"], "finalizers": list(finalizers)}
-            marked = {**stored, "metadata": metadata, "status": {"phase": "Terminating"}}
-            self.replace_without_admission(NAMESPACE, name, marked)
+            self.replace_without_admission(NAMESPACE, name, _as_terminating_namespace(stored))
 
     def delete_all(self, targets: Iterable[tuple[Kind, str]], *, grace: int | None) -> list[RequestOutcome]:
         """Delete objects in order. A labelled gang is answered last, since it may go with later Pods."""
@@ -438,6 +435,10 @@ class Batch:
 
     def add_admitted_object(self, admitted: admit.Admitted) -> RequestOutcome:
         kind, key = admitted.kind, admitted.key
+        if kind is NAMESPACE and self.is_terminating_namespace(key) and self.has_objects_in(key):
+            kept = _as_terminating_namespace(admitted.object)  # no update can take its finalizer away
+            change = "unchanged" if kept == self.get(kind.name, key) else "configured"
+            admitted = msgspec.structs.replace(admitted, object=kept, change=change, gone=False)
         if admitted.gone:
             return self._add_removal(Removal(kind=kind, key=key, object=None))
         namespace, _, name = key.partition("/")
@@ -545,6 +546,12 @@ def _key_if_of_kind(kind: Kind, manifest: Mapping[str, Any], namespace: str | No
 
 def _is_active_member(pod: Mapping[str, Any], group: str) -> bool:
     return _pod_group_key(pod) == group and pod.get("status", {}).get("phase") not in TERMINAL_PHASES
+
+
+def _as_terminating_namespace(manifest: Mapping[str, Any]) -> dict[str, Any]:
+    finalizers = dict.fromkeys((*(manifest["metadata"].get("finalizers") or ()), NAMESPACE_FINALIZER))
+    metadata = {**manifest["metadata"], "finalizers": list(finalizers)}
+    return {**manifest, "metadata": metadata, "status": {"phase": "Terminating"}}
 
 
 def _added_or_updated_payload(kind: Kind, change: str, key: str, manifest: dict[str, Any]) -> ev.Payload:

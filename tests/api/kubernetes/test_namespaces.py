@@ -94,3 +94,16 @@ def test_a_cluster_in_memory_empties_a_deleted_namespace() -> None:
     cluster.delete(NAMESPACE.name, "team")
     cluster.settle()
     assert (cluster.stored("Pod", "team/p"), cluster.stored("Namespace", "team")) == (None, None)
+
+
+@pytest.mark.parametrize(
+    ("metadata", "change"),
+    [({}, "unchanged"), ({"finalizers": []}, "unchanged"), ({"labels": {"a": "b"}}, "configured")],
+)
+def test_an_update_does_not_end_a_terminating_namespace_before_its_pods(metadata: dict, change: str) -> None:
+    cluster = MemoryCluster(node("n"), namespace("team"), pod("p", namespace="team")).settle()
+    cluster.delete(NAMESPACE.name, "team")
+    assert cluster.apply(namespace("team", **metadata))[0].change == change
+    assert cluster.stored("Namespace", "team")["status"] == {"phase": "Terminating"}
+    cluster.settle()
+    assert (cluster.stored("Pod", "team/p"), cluster.stored("Namespace", "team")) == (None, None)
