@@ -31,7 +31,7 @@ def test_report_for_a_tenant_counts_only_its_own_jobs(api, tmp_path, by):
 
 
 @pytest.mark.parametrize(
-    "query", ["by=team", "by=label=", "since=soon", "until=x", "since=-1h&until=-2h", "at=1"]
+    "query", ["by=team", "by=label=", "since=soon", "until=x", "since=-1h&until=-2h", "at=soon"]
 )
 def test_invalid_report_query_returns_400_naming_the_parameter(api, query):
     reply = api.client.get(f"{REPORT}?{query}")

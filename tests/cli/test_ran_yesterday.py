@@ -184,7 +184,7 @@ def test_mcp_lists_the_operation_and_then_gives_its_remedy():
 @pytest.mark.slow
 @pytest.mark.parametrize("query", ["", "?since=2 Mar 2026 12:00&until=38", "?from=5&to=2999-01-01T00:00:00Z"])
 def test_page_changes_has_a_mark_that_leads_to_the_operation(served, query):
-    html = served.client.get(f"/ui/changes{query}").text
+    html = served.client.get(f"/ui/changes{query}", follow_redirects=True).text
     assert f"mei {WORDS} lab/nightly cannot start" in Page(html).text
     (link,) = re.findall(rf'<a href="([^"]+)" aria-label="[^"]*{WORDS}"', html)
     operation = Page(served.client.get(link).text)

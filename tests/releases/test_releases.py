@@ -203,6 +203,18 @@ def test_no_released_remedy_kind_is_removed():
     assert sorted(kind for kind in kinds if f'"{kind}"' not in source) == []
 
 
+def with_ready_pods(ask, answer):
+    """Return an old answer with the condition `Ready`, which a running Pod of a simulated cluster has."""
+    if "--cluster default get pods" not in ask:
+        return answer
+    answer = json.loads(json.dumps(answer))
+    for status in (each["status"] for each in answer["items"]):
+        if status["phase"] == "Running" and "Ready" not in [each["type"] for each in status["conditions"]]:
+            ready = {"type": "Ready", "status": "True", "lastTransitionTime": status["startTime"]}
+            status["conditions"].append(ready)
+    return answer
+
+
 @pytest.mark.slow
 def test_commands_give_the_answers_of_the_last_release(ganger):
     unpack(LAST_RELEASE.name)
@@ -212,7 +224,7 @@ def test_commands_give_the_answers_of_the_last_release(ganger):
         assert code == then["code"], f"{ask}: {err}"
         # Snapshots of an earlier format are not used, so they are not compared.
         changed = {".snapshots", *REMOVED_FIELDS, *CHANGED.get(ask, ())}
-        differences = breaking_changes(then["json"], json.loads(out))
+        differences = breaking_changes(with_ready_pods(ask, then["json"]), json.loads(out))
         found += [f"{ask}: {each}" for each in differences if each.partition(":")[0] not in changed]
     assert not found, "\n".join(found)
 
@@ -229,7 +241,7 @@ def test_old_store_answers_each_question_and_has_the_same_objects(ganger, releas
         assert code in (0, 1), f"{ask}: {err}"
         now = json.loads(out)
         if " get " in ask or " config show " in ask:
-            assert list(breaking_changes(then["json"], now)) == [], ask
+            assert list(breaking_changes(with_ready_pods(ask, then["json"]), now)) == [], ask
         if "replay " in ask and (release, ask.split()[1]) not in OTHER_RULES:
             assert (now["headHash"], now["attempts"]) == (then["json"]["headHash"], then["json"]["attempts"])
             assert now.get("divergence") is None, ask
