@@ -327,6 +327,21 @@ def test_relevant_concurrent_write_discards_decision_for_a_new_one(
     at.assert_sound()
 
 
+@pytest.mark.parametrize("place", range(3), ids=["first", "in the middle", "last"])
+def test_one_conflict_among_harmless_events_refuses_the_commit(sqlite_store: Store, place: int) -> None:
+    at = WorkerSetup(sqlite_store, *busy())
+    decision = decide(at.state, at.clock.now())
+    assert decision is not None
+    writes = [node("n3", cpu="8"), group("other", 4)]
+    writes.insert(place, pod("takes-the-room", cpu="2", node="n1"))
+    for manifest in writes:
+        at.writer.apply([manifest])
+    head = at.cluster.log.head()
+    with pytest.raises(CommitConflict):
+        at.cluster.commit(decision)
+    assert at.cluster.log.head() == head
+
+
 def _check_concurrent_writes(at: WorkerSetup, first: list[Action], moves: list[Action]) -> None:
     for action in first:
         perform(action, at.writer)

@@ -1,5 +1,6 @@
 """The queue: order, lanes, backoff, who wakes whom. Source: kube-scheduler 1.37, scheduling queue."""
 
+import random
 from collections.abc import Callable
 from itertools import pairwise
 
@@ -11,7 +12,7 @@ from ganger.domain import events as ev
 from ganger.domain.cycle import decide
 from ganger.domain.kube.times import SECOND
 from ganger.domain.queue.backoff import backoff_end_time, backoff_us
-from ganger.domain.queue.queue import ChangeKind, Entity, Lane, LastOutcome, Queue
+from ganger.domain.queue.queue import ChangeKind, Entity, Lane, LastOutcome, Queue, QueueGate
 from ganger.domain.state.snapshots.codec import copy_state
 from support.objects.build import MemoryLog, event_for_manifest, group, key_of, node, pod
 from support.objects.memory_clusters import MemoryCluster, entities_with_missed_retry
@@ -473,3 +474,62 @@ def test_stale_heap_entries_do_not_accumulate_on_repeated_put() -> None:
     entries = queue._ready
     assert len(entries) < 100
     assert queue.next_entity_to_try(0) is max(others, key=lambda one: one.priority)
+
+
+def tried_in_order(queue: Queue, now: int) -> list[str]:
+    """Take each entity that can be tried at `now` out of the queue, and return their names."""
+    names = []
+    while (first := queue.next_entity_to_try(now)) is not None:
+        names.append(first.name)
+        queue.drop(first.name)
+    return names
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_order_holds_after_outdated_entries_are_purged(seed: int) -> None:
+    """The first entity never changes, so the outdated entries below it pile up until they are purged."""
+    draw = random.Random(seed)
+    queue = Queue()
+    queue.put(entity("Pod/a/first", priority=1000))
+    priorities = {"Pod/a/first": 1000}
+    for priority in draw.sample(range(1000), 200):
+        name = f"Pod/a/{draw.randrange(20)}"
+        priorities[name] = priority
+        queue.put(entity(name, priority=priority))
+        assert queue.next_entity_to_try(0).name == "Pod/a/first"
+        assert tried_in_order(queue.copy(), 0) == sorted(priorities, key=priorities.get, reverse=True)
+
+
+def queue_with_each_kind_of_wait() -> Queue:
+    queue = Queue()
+    queue.put(entity("Pod/a/ready", priority=6))
+    queue.next_entity_to_try(0)
+    refused = {"verdict": LastOutcome.REJECTED, "snapshot": 5, "due_us": SECOND}
+    queue.put(entity("Pod/a/new", priority=5))
+    queue.put(entity("PodGroup/a/in-backoff", priority=4, is_pod=False, changed=6, **refused))
+    queue.put(entity("Pod/a/in-backoff", priority=3, changed=6, **refused))
+    queue.put(entity("Pod/a/waits-for-room", priority=2, wakes_on=ChangeKind.FREED, **refused))
+    no_root = QueueGate(Lane.INCOMPLETE, "", "")
+    queue.put(entity("PodGroup/a/incomplete", is_pod=False, gate=no_root, incomplete_us=0))
+    return queue
+
+
+@pytest.mark.parametrize("first_used", ["the original", "the copy"])
+def test_emptying_a_queue_or_its_copy_leaves_the_other_as_it_was(first_used: str) -> None:
+    original = queue_with_each_kind_of_wait()
+    both = [original, original.copy()]
+    if first_used == "the copy":
+        both.reverse()
+    for queue in both:
+        assert queue.last_change_position(ChangeKind.FREED) == 0
+        assert not queue.is_woken(queue.entities["Pod/a/waits-for-room"])
+        assert queue.next_incomplete_report_time(0) == 300 * SECOND
+        assert queue.next_incomplete_report_time(300 * SECOND) is None
+        queue.record_and_wake(ChangeKind.FREED, 7)
+        assert tried_in_order(queue, SECOND) == [
+            "Pod/a/ready",
+            "Pod/a/new",
+            "PodGroup/a/in-backoff",
+            "Pod/a/in-backoff",
+            "Pod/a/waits-for-room",
+        ]

@@ -6,6 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from ganger.domain import events as ev
 from ganger.domain.scheduling.gang import LeafResult, try_pod_group
 from ganger.domain.state.state import State
 from support.objects.build import MemoryLog, group, node, pod
@@ -114,6 +115,20 @@ def test_unplaced_pod_is_diagnosed_with_capacity_left_by_earlier_members() -> No
     (misfit,) = result.misfits
     (cpu,) = misfit.diagnosis.resources
     assert (cpu.name, cpu.asked, cpu.free_on_best_node, cpu.free_in_cluster) == ("cpu", 2000, 1000, 1000)
+
+
+@pytest.mark.parametrize("nominee", ["p0", "p1", "p2"])
+def test_any_member_takes_its_nominated_node_although_another_scores_higher(nominee: str) -> None:
+    story = MemoryLog(node("roomy", cpu="64"), node("tight", cpu="1"), *members(1, 1, 1))
+    story.append(
+        ev.PodNominated(pod=f"default/{nominee}", uid=f"uid-of-{nominee}", group="default/g", node="tight")
+    )
+    result, _ = run(story.state, minimum=3)
+    row = story.state.nodes.usage_for_cycle().columns.row
+    expected = {"default/p0": row["roomy"], "default/p1": row["roomy"], "default/p2": row["roomy"]}
+    expected[f"default/{nominee}"] = row["tight"]
+    assert {member.key: place for member, place in result.placed} == expected
+    assert (result.succeeded, result.scheduled, result.remaining) == (True, 3, 0)
 
 
 @given(
