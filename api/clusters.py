@@ -20,7 +20,6 @@ from ganger.audit.all_periods.shared_list import SharedPeriodList
 from ganger.audit.rejection_causes.examination import ExaminationCache
 from ganger.changes.past_harm import PastHarm
 from ganger.domain.errors import NotFound
-from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import SECOND
 from ganger.store.background_verifier import BackgroundVerifier
 from ganger.store.engine import Store
@@ -28,6 +27,7 @@ from ganger.store.errors import StoreUnavailable, StoreWentBack
 from ganger.store.health import HealthChecker, check_readable, check_writable
 from ganger.store.leases import is_settled
 from ganger.store.log import EventLog
+from ganger.text.ages import format_duration
 from ganger.whatif.remedy_simulation import RemedySimulator
 from ganger.why.help_cache import HelpCache
 from ganger.worker.clocks import Clock, steady_us, wall_us

@@ -4,9 +4,9 @@ import logging
 from collections.abc import Callable
 from typing import Final
 
-from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import SECOND
 from ganger.store.errors import ClockWrong
+from ganger.text.ages import format_duration
 
 TOLERANCE_US: Final = 60 * SECOND
 """A larger difference means that one of the clocks is wrong."""

@@ -15,7 +15,6 @@ from sqlalchemy.exc import DBAPIError
 from sqlalchemy.exc import TimeoutError as PoolTimeout
 
 from ganger.domain.errors import CorruptLog, GangerError
-from ganger.domain.kube.url_masking import mask_secrets
 from ganger.store import schema_revision
 from ganger.store.change_feed import HEADS_SQL, ChangeFeed, Positions
 from ganger.store.clock_skew import ClockSkew
@@ -39,6 +38,7 @@ from ganger.store.requirement_rows import read_requirements
 from ganger.store.rows import RowsToWrite
 from ganger.store.schema_revision import StoreVersion, emulate_current_schema
 from ganger.store.stream_reader import StreamReader
+from ganger.text.url_masking import mask_secrets
 
 log = logging.getLogger("ganger.store")
 

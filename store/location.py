@@ -8,8 +8,8 @@ from typing import Final
 from sqlalchemy import URL, make_url
 from sqlalchemy.exc import ArgumentError
 
-from ganger.domain.kube.url_masking import mask_secrets
 from ganger.store.errors import StoreError
+from ganger.text.url_masking import mask_secrets
 
 ONE_HOST: Final = "one_host"
 """The parameter of an SQLite URL by which a user says that only one machine uses the file."""

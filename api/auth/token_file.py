@@ -15,7 +15,6 @@ from ganger.api.access import Account, PathRight, Right, Unauthorized
 from ganger.api.auth.rules import READ_ONLY_POSTS, READER_PATHS
 from ganger.api.errors import ServiceUnavailable
 from ganger.domain.errors import GangerError
-from ganger.domain.kube.encodings import as_utf8
 from ganger.domain.kube.kinds import (
     DEVICE_CLASS,
     NAMESPACE,
@@ -24,6 +23,7 @@ from ganger.domain.kube.kinds import (
     RESOURCE_SLICE,
     STORAGE_CLASS,
 )
+from ganger.text.encodings import as_utf8
 from ganger.worker.clocks import wall_us
 
 _ALL: Final = "*"

@@ -6,8 +6,8 @@ from typing import Final, Literal, NamedTuple
 
 from ganger.api.pages.formatting import format_short_time
 from ganger.api.pages.time_axis import Tick, time_ticks
-from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import format_day, rfc3339
+from ganger.text.ages import format_duration
 
 _MIN_BAR_WIDTH: Final = 0.4
 """The width in percent of a bar that would be too thin to see."""

@@ -11,7 +11,6 @@ from ganger.api.pages.formatting import amount_with_unit, display_name, format_u
 from ganger.api.pages.frame import PageFrame
 from ganger.api.pages.links import Links
 from ganger.api.pages.page_cache import PageCache, make_timeout_check
-from ganger.domain.kube.ages import format_seconds
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.quantities import parse_quantity
@@ -33,6 +32,7 @@ from ganger.interpreting.gpus.cards import to_card_count
 from ganger.report.finished_jobs import jobs_with_longest_waits
 from ganger.report.projection import ProjectionStopped, build_projection
 from ganger.report.rows import JobRow
+from ganger.text.ages import format_seconds
 from ganger.why.answer.explanation import Explanation
 from ganger.worker.cluster import Cluster
 

@@ -17,7 +17,6 @@ from ganger.api.routers.why import visible_unstarted_jobs
 from ganger.api.served_cluster import ServedCluster
 from ganger.api.shared_results import MAX_AGE_US, Computed, SharedQuestion, SharedResults
 from ganger.domain.errors import GangerError
-from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.kube.wording import by_count, format_gpus, gpu_noun
 from ganger.domain.state.state import State
@@ -27,6 +26,7 @@ from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Outlook, Stage
 from ganger.interpreting.findings.shown import JobCounts, ShownFinding
 from ganger.interpreting.gpus.cards import to_card_count
+from ganger.text.ages import format_duration
 from ganger.why.case.case import Case
 from ganger.why.checks.started import job_pod_counts
 from ganger.why.waiting.many_jobs import gpu_split_of

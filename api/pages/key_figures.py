@@ -5,7 +5,6 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from ganger.api.pages.formatting import amount_with_unit, resource_display_name
-from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
 from ganger.domain.kube.resources import to_quantity
@@ -20,6 +19,7 @@ from ganger.interpreting.workloads.lives.activity import Activity
 from ganger.interpreting.workloads.lives.ending import LifeState
 from ganger.interpreting.workloads.lives.runs import JobLife, length_of
 from ganger.interpreting.workloads.read_scope import lacks_other_namespaces
+from ganger.text.ages import format_duration
 from ganger.why.answer.explanation import Explanation
 from ganger.why.answer.wait_lines import count_attempts_of_wait
 from ganger.why.case.case import Case

@@ -13,11 +13,11 @@ from msgspec.structs import replace
 
 from ganger.api.pages.templating import render_template
 from ganger.api.pages.time_axis import MAX_TICKS, Tick, axis_percent
-from ganger.domain.kube.ages import format_seconds
 from ganger.plan.goal import WaitGoal
 from ganger.plan.plan import CapacityPlan
 from ganger.plan.run import RunFigures
 from ganger.plan.verdict import GoalVerdict
+from ganger.text.ages import format_seconds
 
 _TITLES: Final = {"mean": "mean", "p95": "p95", "max": "longest", "gpu_weighted": "GPU-weighted"}
 _LINEAR_S: Final = 5

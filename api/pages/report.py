@@ -25,7 +25,6 @@ from ganger.api.routers.report import PARTIAL_REPORT_NOTE
 from ganger.api.served_cluster import ExistingCluster
 from ganger.api.tenants.answers import show_own_names
 from ganger.api.url_parameters import parse_time, state_as_of
-from ganger.domain.kube.ages import format_duration, format_seconds
 from ganger.domain.kube.times import EARLIEST, LATEST, SECOND, rfc3339
 from ganger.history.timeline import TimeWindow, choose_sample_interval, window_from_log_start_to_now
 from ganger.history.times.present import OVERDUE_US
@@ -49,6 +48,7 @@ from ganger.report.totals import (
     check_grouping,
     grouping_label_key,
 )
+from ganger.text.ages import format_duration, format_seconds
 
 _PRESETS: Final = {"hour": 1, "24 hours": 24, "7 days": 7 * 24, "30 days": 30 * 24}
 

@@ -17,7 +17,6 @@ from ganger.api.pages.paging import paginate
 from ganger.api.pages.quota_bars import quota_bar_parts
 from ganger.api.pages.stages import build_stage_row, css_tone_of
 from ganger.changes import wording as operation_words
-from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.wording import HIDDEN, count_noun, format_positions
 from ganger.history.history import HistoryEntry
@@ -25,6 +24,7 @@ from ganger.interpreting.findings.cause_titles import cause_title
 from ganger.interpreting.findings.shown import ShownFinding
 from ganger.tables.object_output import format_json_or_yaml
 from ganger.tables.unsafe_characters import replace_unsafe_characters
+from ganger.text.ages import format_duration
 from ganger.why.answer import detail_lines
 from ganger.why.answer import headline as answer
 from ganger.why.answer.explanation import Explanation

@@ -5,8 +5,8 @@ from datetime import UTC, datetime, timedelta
 from itertools import chain, count
 from typing import Final, NamedTuple
 
-from ganger.domain.kube.ages import format_seconds
 from ganger.domain.kube.times import SECOND, format_day
+from ganger.text.ages import format_seconds
 
 MAX_TICKS: Final = 7
 

@@ -19,7 +19,6 @@ from ganger.api.served_cluster import ExistingCluster, ServedCluster
 from ganger.api.subjects import parse_path_kind
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import state_as_of
-from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.readable_amounts import format_amount
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.kube.wording import count_noun, first_few
@@ -28,6 +27,7 @@ from ganger.interpreting.describing.figures import format_subject
 from ganger.interpreting.findings.finding import Fix
 from ganger.interpreting.findings.stops import PREEMPTIONS
 from ganger.tables.object_output import format_json_or_yaml
+from ganger.text.ages import format_duration
 from ganger.whatif.forking.job_timelines import JobCourse, StartInFork
 from ganger.whatif.remedy_simulation import AffectedJob, RemedySimulator, TriedHelp, proved_remedies_by_name
 from ganger.why.answer.explanation import BlamedChange, Explanation

@@ -7,12 +7,12 @@ from functools import partial
 from msgspec.structs import replace
 
 from ganger.counterfactuals.cordons import search_fewest_nodes
+from ganger.counterfactuals.reported_labels import is_discovered
 from ganger.counterfactuals.search_context import SearchContext
 from ganger.counterfactuals.trials import Prover
 from ganger.domain.kube.gpu_names import is_accelerator
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.reported_labels import is_discovered
 from ganger.domain.kube.wording import by_count, first_few
 from ganger.interpreting.findings.edits import ChangeObject, Manifest
 from ganger.interpreting.findings.finding import Fix, Remedy

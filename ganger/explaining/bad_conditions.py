@@ -4,9 +4,9 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
-from ganger.domain.kube.node_conditions import is_bad_status
 from ganger.domain.kube.taints import is_safe_to_tolerate
 from ganger.domain.state.state import State
+from ganger.interpreting.describing.node_conditions import is_bad_status
 from ganger.interpreting.workloads.jobs.owner_lookup import ManifestsAt
 
 _COMPARED_NODES: Final = 20

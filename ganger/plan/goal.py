@@ -7,13 +7,13 @@ N - 1 is not. Which runs it asks for depends on their results alone, not on how 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from ganger.domain.kube.ages import format_seconds
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import count_noun
 from ganger.plan.job_sets import GoalRun, SetWaits, unstarted_job_wait_us, waits_of_job_set
 from ganger.plan.load import Load, LoadJob
 from ganger.plan.run import RunFigures
 from ganger.plan.waits import WaitSeconds
+from ganger.text.ages import format_seconds
 
 GOAL_FIGURES: Final = ("mean", "p95", "max")
 

@@ -5,7 +5,6 @@ from typing import Literal
 
 import msgspec
 
-from ganger.domain.kube.ages import format_seconds
 from ganger.domain.kube.wording import by_count, count_noun
 from ganger.plan.goal import (
     RealAndRunWaits,
@@ -15,6 +14,7 @@ from ganger.plan.goal import (
 )
 from ganger.plan.job_sets import GoalRun, JobSets, SetWaits
 from ganger.plan.load import Load
+from ganger.text.ages import format_seconds
 
 
 class GoalDoubt(msgspec.Struct, frozen=True):

@@ -10,11 +10,11 @@ import math
 from collections.abc import Callable
 from typing import Final
 
-from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import SECOND
 from ganger.sources.api_server.errors import ClusterError
 from ganger.store.clock_skew import JUMP_US, TOLERANCE_US, describe_clock_skew
 from ganger.store.errors import ClockWrong
+from ganger.text.ages import format_duration
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 

@@ -6,11 +6,11 @@ from typing import Final
 
 from msgspec.structs import astuple
 
-from ganger.domain.kube.ages import format_seconds
 from ganger.domain.kube.wording import by_count, count_noun
 from ganger.interpreting.describing.stop_words import cause_name, describe_causes
 from ganger.interpreting.findings.stops import StopCause
 from ganger.report.totals import GpuHours, Report, ReportGroup
+from ganger.text.ages import format_seconds
 
 _PHASES: Final = ("in a queue", "in scheduling", "in startup")
 _PREEMPTIONS: Final = (StopCause.PREEMPTED_BY_SCHEDULER, StopCause.PREEMPTED_BY_QUEUE)

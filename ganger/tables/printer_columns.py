@@ -6,7 +6,6 @@
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from ganger.domain.kube.ages import format_age
 from ganger.domain.kube.resources import CPU, MEMORY, PODS, parse_amounts, to_quantity
 from ganger.tables.status_words import (
     Shown,
@@ -33,6 +32,7 @@ from ganger.tables.status_words import (
     volume_phase,
 )
 from ganger.tables.table_facts import GroupRowValues, TableFacts
+from ganger.text.ages import format_age
 
 EMPTY_CELL: Final = "<none>"
 

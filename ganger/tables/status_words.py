@@ -3,10 +3,10 @@
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from ganger.domain.kube.ages import format_age
 from ganger.domain.kube.storage_classes import CLASS_ANNOTATION, is_default_class
 from ganger.domain.kube.taints import format_taint, parse_taint
 from ganger.domain.state.labelled_manifests import gang_declared_by
+from ganger.text.ages import format_age
 
 Shown = Mapping[str, Any]
 """An object as Kubernetes shows it."""

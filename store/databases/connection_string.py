@@ -14,8 +14,8 @@ from sqlalchemy import URL, make_url
 from sqlalchemy.dialects.postgresql.psycopg import PGDialect_psycopg
 from sqlalchemy.exc import ArgumentError
 
-from ganger.domain.kube.url_masking import mask_secrets
 from ganger.store.errors import StoreError
+from ganger.text.url_masking import mask_secrets
 
 _SCHEME: Final = re.compile(r"^postgres(ql)?(\+\w+)?://")
 _SQLALCHEMY_URL: Final = re.compile(r"^\w+\+|[?&]host=.*&host=|[?&]options=-c\+")

@@ -17,12 +17,12 @@ import msgspec
 from ganger.domain.errors import CorruptLog
 from ganger.domain.events.envelope import TOO_DEEP, Envelope, canonical_json, decode_json, decode_line
 from ganger.domain.events.hash_chain import GENESIS, chained_hash
-from ganger.domain.kube.json_structure import is_nested_deeper
 from ganger.store.beginnings import LogStart, LogStartWithEvents, parse_state_line
 from ganger.store.chain import EMPTY_HEAD, ChainChecker, LogHead, StoredEvent
 from ganger.store.errors import BadArchive, StoreError
 from ganger.store.log import EventLog
 from ganger.store.verify import Progress
+from ganger.text.json_structure import is_nested_deeper
 
 FORMAT: Final = "ganger-log"
 VERSION: Final = 1

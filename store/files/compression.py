@@ -17,8 +17,8 @@ from typing import BinaryIO, Final, Literal, Protocol, cast
 
 import zstandard
 
-from ganger.domain.kube.encodings import SNIFF_BYTES, converter_to_utf8
 from ganger.store.errors import BadArchive, LineTooLong, TooLarge, WrongKindOfFile
+from ganger.text.encodings import SNIFF_BYTES, converter_to_utf8
 
 MAX_WINDOW_BYTES: Final = 128 << 20
 """The largest window of the decompressor in bytes, which is also zstd's own default."""

@@ -37,7 +37,7 @@ PAGES = sorted(
 
 CODE_FOLDERS = tuple("api benchmarks deploy domain examples ganger migrations store tests".split())
 FOR_CONTRIBUTORS = ("CONTRIBUTING.md", "architecture.md", "source-map.md")
-PURE_FOLDERS = ("domain", "ganger/interpreting", "ganger/explaining", "ganger/counterfactuals")
+PURE_FOLDERS = ("domain", "ganger/text", "ganger/interpreting", "ganger/explaining", "ganger/counterfactuals")
 
 IMPURE_MODULES = frozenset(
     "asyncio concurrent contextvars ctypes getpass glob http io locale logging multiprocessing os "

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.domain.kube.message_masking import mask_message
+from ganger.interpreting.workloads.message_masking import mask_message
 from sources.test_dumped_fields import CLUSTERS, log_of, save
 
 HOOK = (

@@ -9,10 +9,10 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from ganger.domain.errors import BadRequest
-from ganger.domain.kube.encodings import as_utf8
 from ganger.interpreting.admission.documents import read_documents
 from ganger.sources.saved.reader import read_saved_files
 from ganger.store.files.compression import as_plain_text, open_decompressed
+from ganger.text.encodings import as_utf8
 
 TEXT = "kind: Pod\r\nnote: Fő 日本 😀\r\n"
 

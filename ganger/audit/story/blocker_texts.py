@@ -3,11 +3,11 @@
 from collections.abc import Iterator
 
 from ganger.audit.periods.blockers import Blockers
-from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.phrase import Phrase, Ref, RefList
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import count_noun
+from ganger.text.ages import format_two_units
 
 
 def summarize_blockers(blockers: Blockers) -> Iterator[Phrase]:

@@ -17,7 +17,6 @@ from ganger.audit.story.stop_rows import stop_lines
 from ganger.audit.story.wait_texts import CAUSE_THEN, WaitWriter
 from ganger.audit.story.waits import StoryWait
 from ganger.domain import events as ev
-from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.phrase import Audience
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339, rfc3339_micro, truncate_to_seconds
 from ganger.domain.kube.wording import count_noun
@@ -28,6 +27,7 @@ from ganger.interpreting.findings.finding import Finding
 from ganger.interpreting.findings.shown import render_finding
 from ganger.interpreting.findings.stops import JobStops
 from ganger.interpreting.workloads.jobs.registry import REPEATING_KINDS
+from ganger.text.ages import format_two_units
 from ganger.why.answer.shown_changes import ChangeLine, change_lines, describe_search_limits, render_changes
 
 _LONGEST_QUOTE: Final = 150

@@ -8,12 +8,12 @@ from msgspec import structs
 
 from ganger.audit.periods.items import PeriodActivity
 from ganger.audit.periods.periods import JobPeriods
-from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.interpreting.describing.stop_words import how_often
 from ganger.interpreting.workloads.lives.activity import Activity
 from ganger.interpreting.workloads.lives.ending import LifeState
 from ganger.interpreting.workloads.lives.runs import JobLife, SteadyPeriod, length_of
+from ganger.text.ages import format_two_units
 
 _USUAL_STARTUP_US: Final = 10 * SECOND
 _NOTABLE_US: Final = 60 * SECOND

@@ -18,13 +18,13 @@ from ganger.audit.story.wait_ends import (
     operations_that_ended,
 )
 from ganger.audit.story.waits import StoryWait
-from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.phrase import Audience, Ref, RefList
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import by_count, count_noun
 from ganger.history.times.moments import Moment
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Outlook, Stage
+from ganger.text.ages import format_two_units
 from ganger.why.answer.shown_changes import render_operation
 from ganger.why.doors.audit import Release, Rivals, spare_quota
 

@@ -11,12 +11,12 @@ from ganger.cli.console import print_json, staleness_notes
 from ganger.cli.options import pass_settings
 from ganger.cli.source.backends import open_question_backend
 from ganger.cli.source.namespace_hints import print_namespace_hints
-from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.queue.queue import Lane
 from ganger.interpreting.describing.queue_listing import QueuedEntity, QueueListing
 from ganger.questions.notes import print_note
 from ganger.questions.settings import Settings
+from ganger.text.ages import format_duration
 
 HEADERS = (
     "OBJECT",

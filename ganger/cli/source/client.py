@@ -22,7 +22,6 @@ from ganger.cli.errors import FromServer
 from ganger.cli.source.version_mismatch import describe_lack, describe_mismatch, parse_server_version
 from ganger.domain.kube.kinds import NAMESPACE, Kind, find_kind
 from ganger.domain.kube.phrase import Ref
-from ganger.domain.kube.url_masking import mask_secrets
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.timeline import Timeline
 from ganger.interpreting.describing.difference import StateDifference
@@ -38,6 +37,7 @@ from ganger.report.totals import Report
 from ganger.sources.api_server.proxies import proxy_for
 from ganger.sources.http_client.transport import NoAnswer, NoRoute, Transport, read_body, stream_body
 from ganger.sources.http_client.urls import is_loopback_host, parse_url
+from ganger.text.url_masking import mask_secrets
 from ganger.whatif.answer import WhatIf
 from ganger.why.answer.explanation import Brief, Explanation
 from ganger.why.waiting.overview_items import UnstartedJobs

@@ -17,10 +17,10 @@ from click.core import ParameterSource
 
 from ganger.cli.errors import FromServer
 from ganger.domain.errors import GangerError
-from ganger.domain.kube.url_masking import mask_secrets
 from ganger.questions.errors import CannotDo, WrongUse
 from ganger.questions.settings import DEFAULT_CLUSTER, DEFAULT_STORE, ObservedCluster, Settings, is_store_file
 from ganger.sources.api_server.overrides import NO_OVERRIDES, Overrides
+from ganger.text.url_masking import mask_secrets
 
 _OPTIONS: Final = {
     name: click.Option([f"--{name}"], metavar=metavar, multiple=True, help=text)

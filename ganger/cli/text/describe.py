@@ -5,7 +5,6 @@ from typing import Any, NamedTuple
 
 from ganger.cli.console import align_columns
 from ganger.cli.source.objects import ApiObject, labels_of
-from ganger.domain.kube.ages import format_age
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.resources import effective_requests, to_quantity
 from ganger.history.history import HistoryEntry
@@ -23,6 +22,7 @@ from ganger.tables.status_words import (
     policy_and_min_count_cells,
 )
 from ganger.tables.table_facts import TableFacts
+from ganger.text.ages import format_age
 
 LabelledField = tuple[str, str]
 """A label and its text, which may have several lines."""

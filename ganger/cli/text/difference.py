@@ -8,7 +8,6 @@ from rich.text import Text
 from ganger.cli.console import PIPE, STATUS_COLOURS, Screen
 from ganger.cli.text.lines import LABEL, Cell, TextLines, join_truncated
 from ganger.cli.text.tables import add_table
-from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import parse_rfc3339, truncate_to_seconds
 from ganger.domain.kube.wording import by_count, count_noun
 from ganger.interpreting.describing.difference import (
@@ -19,6 +18,7 @@ from ganger.interpreting.describing.difference import (
     StateDifference,
 )
 from ganger.interpreting.describing.figures import LogMoment
+from ganger.text.ages import format_duration
 
 _CHANGE_SIGNS: dict[str, Cell] = {
     "created": ("+", "green"),

@@ -5,10 +5,10 @@ from rich.text import Text
 from ganger.cli.console import PIPE, Screen
 from ganger.cli.text.lines import TextLines
 from ganger.cli.text.tables import add_listing_table
-from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.kube.wording import count_noun, format_gpus
 from ganger.interpreting.findings.finding import Outlook
+from ganger.text.ages import format_duration
 from ganger.why.waiting.overview_items import UnstartedJob, UnstartedJobs
 
 

@@ -10,7 +10,6 @@ from rich.text import Text
 from ganger.cli.console import PIPE, Screen
 from ganger.cli.text.lines import TextLines
 from ganger.cli.text.tables import add_listing_table, style_rows
-from ganger.domain.kube.ages import format_seconds
 from ganger.domain.kube.times import SECOND, format_go_duration
 from ganger.domain.kube.wording import by_count, count_noun
 from ganger.plan.goal import WaitGoal
@@ -20,6 +19,7 @@ from ganger.plan.queues.queue_files import RECORDED_QUEUES
 from ganger.plan.run import RunFigures
 from ganger.plan.verdict import GoalVerdict
 from ganger.plan.waits import GroupWaits
+from ganger.text.ages import format_seconds
 
 _WAIT_COLUMNS: Final = ("MEAN", "P95", "LONGEST", "GPU-WEIGHTED")
 _DROPPABLE_COLUMNS: Final = ("GPU-WEIGHTED", "PREEMPTIONS", "JOBS", "GPU USE", "LONGEST", "P95", "MEAN")

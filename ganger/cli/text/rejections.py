@@ -18,7 +18,6 @@ from ganger.audit.rejection_items import (
 from ganger.cli.console import PIPE, Screen
 from ganger.cli.text.lines import FAINT, Cell, TextLines
 from ganger.cli.text.tables import add_listing_table
-from ganger.domain.kube.ages import format_age
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import parse_rfc3339, truncate_to_seconds
@@ -27,6 +26,7 @@ from ganger.interpreting.findings.finding import Stage
 from ganger.interpreting.workloads.creation.refusals import OTHER_CREATION_REASON
 from ganger.interpreting.workloads.queues.refusals import OTHER_REASON
 from ganger.tables.csv_table import format_csv
+from ganger.text.ages import format_age
 
 _CSV_FIELDS: Final = ("position", "time", "namespace", "gang", "scheduler", "outcome", "reasons", "message")
 _EXPLAINED_CSV_FIELDS: Final = (

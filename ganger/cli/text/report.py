@@ -10,7 +10,6 @@ from rich.text import Text
 from ganger.cli.console import PIPE, Screen
 from ganger.cli.text.lines import TextLines
 from ganger.cli.text.tables import add_listing_table, style_rows
-from ganger.domain.kube.ages import format_seconds
 from ganger.domain.kube.wording import format_gpus
 from ganger.report.summary import (
     format_hours,
@@ -21,6 +20,7 @@ from ganger.report.summary import (
 )
 from ganger.report.totals import GroupBy, Report, ReportGroup, grouping_label_key
 from ganger.tables.unsafe_characters import escape_to_one_line
+from ganger.text.ages import format_seconds
 
 _WAIT_COLUMNS: Final = ("MEAN WAIT", "MEDIAN", "P95", "MAX")
 _PHASE_COLUMNS: Final = ("IN QUEUE", "SCHEDULING", "STARTUP")

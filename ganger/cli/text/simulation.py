@@ -1,9 +1,9 @@
 """The result of a simulated trace as text."""
 
 from ganger.cli.console import align_columns
-from ganger.domain.kube.ages import format_duration, format_two_units
 from ganger.domain.kube.wording import count_noun
 from ganger.simulate.simulate import SimulationSummary
+from ganger.text.ages import format_duration, format_two_units
 
 
 def summary_lines(summary: SimulationSummary) -> list[str]:

@@ -7,13 +7,13 @@ from rich.text import Text
 
 from ganger.cli.console import PIPE, Screen
 from ganger.cli.text.lines import FAINT, LABEL, TextLines
-from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.resources import CPU, MEMORY
 from ganger.domain.kube.times import SECOND, parse_rfc3339, strip_zero_micros
 from ganger.domain.kube.wording import count_noun, format_gpus
 from ganger.history.attempts import SCHEDULED, AttemptInTime
 from ganger.history.node_users import NodesHeld
 from ganger.history.timeline import GPU_CARDS, GpusInTime, ResourceInTime, Timeline
+from ganger.text.ages import format_duration
 
 _MAX_CHART_COLUMNS: Final = 65
 

@@ -19,12 +19,12 @@ from ganger.cli.text.whatif_headline import (
     effects_headline,
     is_mainly_shifted,
 )
-from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339, truncate_to_seconds
 from ganger.domain.kube.wording import by_count
 from ganger.domain.objects import COMPOSITE, POD_GROUP
 from ganger.interpreting.describing.figures import VerdictKind, format_subject
+from ganger.text.ages import format_two_units
 from ganger.whatif.affected_jobs import (
     JobDifference,
     OutcomeDifference,

@@ -18,9 +18,9 @@ import yaml
 
 from ganger.domain.errors import BadRequest
 from ganger.domain.events.envelope import is_utf8_encodable
-from ganger.domain.kube.encodings import as_utf8
-from ganger.domain.kube.json_structure import brackets_and_commas, depths_along
 from ganger.interpreting.admission.nesting import MAX_DEPTH, is_too_deep
+from ganger.text.encodings import as_utf8
+from ganger.text.json_structure import brackets_and_commas, depths_along
 
 MAX_JSON_VALUES: Final = 10_000_000
 """The most values in a JSON text, which need a gigabyte of memory: 30,000 Pods have as many."""

@@ -7,9 +7,9 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from ganger.domain.kube.node_conditions import is_bad_status
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.times import SECOND
+from ganger.interpreting.describing.node_conditions import is_bad_status
 from ganger.interpreting.findings.changes import (
     DELETION_MARK,
     Action,

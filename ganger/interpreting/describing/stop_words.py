@@ -6,7 +6,6 @@ No code compares these words. It decides by the `cause` and the `detail` of a st
 from collections import Counter
 from typing import Final, assert_never
 
-from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.phrase import Audience, Phrase, Ref, RefList, join_first_few
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import by_count, first_few
@@ -22,6 +21,7 @@ from ganger.interpreting.findings.stops import (
     is_deletion,
 )
 from ganger.interpreting.workloads.reporters.kubelet import OOM_KILLED
+from ganger.text.ages import format_duration
 
 RESTARTED_BY_RULE: Final = "was restarted in place by a RestartAllContainers rule"
 

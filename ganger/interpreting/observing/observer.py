@@ -44,7 +44,6 @@ from ganger.domain.kube.kinds import (
     WORKLOAD,
     Kind,
 )
-from ganger.domain.kube.message_masking import mask_message
 from ganger.domain.objects import POD_SCHEDULED, TERMINAL_PHASES
 from ganger.interpreting.admission.priority import SYSTEM_CLASSES
 from ganger.interpreting.observing.event_slots import is_worth_storing
@@ -64,6 +63,7 @@ from ganger.interpreting.workloads.gang_systems.adapter import ForeignGang, Gang
 from ganger.interpreting.workloads.gang_systems.kueue import Kueue
 from ganger.interpreting.workloads.gang_systems.registry import adapter_for_kind, verdict_from_event
 from ganger.interpreting.workloads.jobs.registry import READER_OF, ReadersByKind
+from ganger.interpreting.workloads.message_masking import mask_message
 from ganger.interpreting.workloads.needed_kinds import DECLARED, EVENTS, SCHEDULING_KINDS_BY_NAME
 from ganger.interpreting.workloads.read_kinds.field_selection import (
     as_json,

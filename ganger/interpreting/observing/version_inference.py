@@ -10,10 +10,10 @@ from typing import Any, Final
 
 import msgspec
 
-from ganger.domain.kube.api_history import KIND_VERSIONS, UNRELEASED
 from ganger.domain.kube.kinds import NODE, SCHEDULING
 from ganger.domain.kube.version_rules import NEWEST, ClusterVersion
 from ganger.interpreting.observing.observer import PARSE_ERRORS, Observation
+from ganger.interpreting.workloads.api_history import KIND_VERSIONS, UNRELEASED
 from ganger.interpreting.workloads.trimming.observed_manifests import decode_as
 
 _MINOR: Final = re.compile(r"v?1\.([0-9]{1,3})\b")

@@ -21,7 +21,6 @@ from urllib.parse import urlencode
 import msgspec
 from urllib3 import BaseHTTPResponse
 
-from ganger.domain.kube.url_masking import mask_secrets
 from ganger.sources.api_server.errors import (
     ClusterError,
     CredentialsFailed,
@@ -34,6 +33,7 @@ from ganger.sources.api_server.kubeconfig import ClusterAccess
 from ganger.sources.api_server.link import ServerConnection, ServerLink, is_login_refused, warnings_of
 from ganger.sources.http_client.exchange import WholeResponse
 from ganger.sources.http_client.transport import NoAnswer, NoRoute, read_body, stream_body
+from ganger.text.url_masking import mask_secrets
 
 READ_TIMEOUT_S: Final = 75
 """Longer than the minute after which an API server gives up by itself."""

@@ -11,10 +11,10 @@ from typing import Any, Final, TypeVar
 
 import msgspec
 
-from ganger.domain.kube.encodings import as_utf8
 from ganger.interpreting.admission.documents import BadDocument, read_documents
 from ganger.sources.api_server.errors import BadKubeconfig, CredentialsFailed, NoKubeconfig
 from ganger.sources.api_server.overrides import NO_OVERRIDES, Overrides
+from ganger.text.encodings import as_utf8
 
 DEFAULT_NAMESPACE: Final = "default"
 

@@ -17,7 +17,6 @@ from typing import Final
 
 from urllib3 import BaseHTTPResponse
 
-from ganger.domain.kube.url_masking import mask_secrets
 from ganger.sources.api_server.credentials import Credentials, Login
 from ganger.sources.api_server.errors import BadKubeconfig
 from ganger.sources.api_server.kubeconfig import ClusterAccess
@@ -26,6 +25,7 @@ from ganger.sources.api_server.tls import tls_context
 from ganger.sources.http_client.exchange import Headers, WholeResponse
 from ganger.sources.http_client.transport import NoAnswer, Transport
 from ganger.sources.http_client.urls import parse_url
+from ganger.text.url_masking import mask_secrets
 
 MAX_IDLE_S: Final = 90
 """As in Go. Load balancers and firewalls forget an idle connection after some minutes, often in silence."""

@@ -9,10 +9,10 @@ from ipaddress import ip_address, ip_network
 from typing import Final
 from urllib.parse import SplitResult
 
-from ganger.domain.kube.url_masking import mask_secrets
 from ganger.sources.api_server.errors import BadKubeconfig
 from ganger.sources.http_client.socks import SOCKS_SCHEMES
 from ganger.sources.http_client.urls import is_loopback_host, parse_url
+from ganger.text.url_masking import mask_secrets
 
 _DEFAULT_PORTS: Final = {"http": 80, "https": 443}
 _HOST_AND_PORT: Final = re.compile(r"(\[.*]|[^:]*):([0-9]+)")

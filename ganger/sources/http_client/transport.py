@@ -31,7 +31,6 @@ from urllib3.connection import HTTPConnection, HTTPSConnection
 from urllib3.exceptions import HTTPError
 from urllib3.util.ssltransport import SSLTransport
 
-from ganger.domain.kube.url_masking import mask_secrets
 from ganger.sources.http_client.bursts import BurstReader
 from ganger.sources.http_client.exchange import (
     Headers,
@@ -42,6 +41,7 @@ from ganger.sources.http_client.exchange import (
 )
 from ganger.sources.http_client.socks import SOCKS_SCHEMES, connect_by_socks
 from ganger.sources.http_client.urls import basic_auth_header_value, origin_of, parse_url, user_and_password
+from ganger.text.url_masking import mask_secrets
 
 CONNECT_TIMEOUT_S: Final = 10
 

@@ -4,7 +4,6 @@ from collections.abc import Iterable
 
 from msgspec import UNSET
 
-from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.phrase import Audience, Ref, join_first_few, refs_in
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import count_noun, format_gpus, gpu_noun
@@ -13,6 +12,7 @@ from ganger.interpreting.findings.edits import DeleteObject
 from ganger.interpreting.findings.finding import Remedy
 from ganger.interpreting.findings.harm import harm_of
 from ganger.interpreting.findings.remedy_kinds import Harm
+from ganger.text.ages import format_duration
 from ganger.why.answer.explanation import HelpfulChange
 
 

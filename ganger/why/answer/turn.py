@@ -5,7 +5,6 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
-from ganger.domain.kube.ages import format_duration, format_duration_ceil
 from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
@@ -16,6 +15,7 @@ from ganger.history.preemptors import preemptors_in
 from ganger.history.wait import WaitSummary, summarize_wait
 from ganger.interpreting.findings.finding import Finding, Fix, Remedy, Stage
 from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
+from ganger.text.ages import format_duration, format_duration_ceil
 from ganger.why.case.case import Case
 from ganger.why.case.due_releases import pods_to_be_released
 from ganger.why.case.kueue.lookup import queued_workload

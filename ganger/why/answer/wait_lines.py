@@ -3,11 +3,11 @@ first, and what it waits for."""
 
 from msgspec import UNSET
 
-from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.times import SECOND, parse_rfc3339, strip_zero_micros
 from ganger.domain.kube.wording import by_count, count_noun
 from ganger.interpreting.describing.figures import Holder, Overtaker, VerdictKind
+from ganger.text.ages import format_duration
 from ganger.why.answer.explanation import Explanation
 
 _MAX_USERS_SHOWN = 3

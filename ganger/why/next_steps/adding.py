@@ -5,11 +5,11 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.phrase import Ref, join_first_few
 from ganger.interpreting.findings.codes import Code, Trait
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Stage
 from ganger.interpreting.workloads.jobs.reader import JobReader
+from ganger.text.ages import format_duration
 from ganger.why.case.case import Case
 from ganger.why.checks.common.first_failure import first_failure, is_member_still_down
 from ganger.why.checks.common.program_logs import read_stage_logs_remedy, time_without_progress_us

@@ -4,10 +4,10 @@ from collections.abc import Iterator, Sequence
 from copy import deepcopy
 from functools import partial
 
+from ganger.counterfactuals.reported_labels import is_discovered, reports_fact
 from ganger.counterfactuals.search_context import combine_remedies, remedy_naming_pods
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.pod_affinity import REQUIRED
-from ganger.domain.kube.reported_labels import is_discovered, reports_fact
 from ganger.interpreting.findings.changes import Change, FieldChange
 from ganger.interpreting.findings.edits import ChangeObject, Manifest, RecreateObjects
 from ganger.interpreting.findings.finding import Fix, Remedy

@@ -9,13 +9,13 @@ from ganger.counterfactuals.goal import StartGoal, start_goal_for
 from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.counterfactuals.would_help import waiting_entity
 from ganger.domain.default_configuration import with_gpu_policy
-from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import by_count
 from ganger.domain.scheduling.gpu.release import short_gangs_with_release_time
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.finding import Fix, Remedy
+from ganger.text.ages import format_duration
 from ganger.trial.trial import Trial
 from ganger.why.case.case import Case
 from ganger.why.checks.awaited.ending_jobs import pod_will_end

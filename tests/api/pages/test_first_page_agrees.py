@@ -12,9 +12,9 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from ganger.api.clusters import Clusters
-from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.domain.kube.wording import format_gpus
+from ganger.text.ages import format_duration
 from support.objects.build import Manifest, node, pod
 from support.objects.job_objects import owned
 from support.objects.mixed_gpus import WAYS, job_with, node_objects

@@ -13,13 +13,13 @@ from ganger.audit.story.story import build_story_page
 from ganger.cli.text.history import render_story
 from ganger.domain import events as ev
 from ganger.domain.errors import GangerError
-from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
 from ganger.domain.kube.phrase import Ref
 from ganger.exporting.retention import prune
 from ganger.history.excerpt import Excerpt
 from ganger.store.engine import open_store
 from ganger.testing.manifests import group_with_pods
+from ganger.text.ages import format_two_units
 from ganger.why.question import why
 from ganger.worker.cluster import Cluster
 from support.objects.build import composite, group, node, pod

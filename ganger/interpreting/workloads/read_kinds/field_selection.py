@@ -14,11 +14,11 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from ganger.domain.events.envelope import canonical_json
-from ganger.domain.kube.message_masking import mask_message
 from ganger.domain.kube.wording import LONGEST_TEXT, shorten_message
 from ganger.domain.state.read_objects import MAX_OBJECT_BYTES
 from ganger.domain.state.stored_manifests import INFER_GANG
 from ganger.interpreting.workloads.failed_conditions import CONTAINERS_NOT_READY, failed_conditions_in
+from ganger.interpreting.workloads.message_masking import mask_message
 from ganger.interpreting.workloads.read_kinds.pod_templates import template_fields
 from ganger.interpreting.workloads.trimming.declaration import (
     ADMISSION_GATES,

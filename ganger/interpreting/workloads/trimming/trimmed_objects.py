@@ -12,7 +12,6 @@ import msgspec
 
 from ganger.domain.devices.resource_claims import ENTRY_ANNOTATION, EXTENDED_RESOURCE_ANNOTATION
 from ganger.domain.kube.alpha_groups import WorkloadRef
-from ganger.domain.kube.message_masking import mask_message
 from ganger.domain.kube.storage_classes import CLASS_ANNOTATION, DEFAULT_CLASS_ANNOTATIONS
 from ganger.domain.state.stored_manifests import (
     INFER_GANG,
@@ -23,6 +22,7 @@ from ganger.domain.state.stored_manifests import (
 )
 from ganger.domain.volumes.facts import BIND_COMPLETED, BOUND_BY_CONTROLLER, SELECTED_NODE
 from ganger.interpreting.gpus import fractions
+from ganger.interpreting.workloads.message_masking import mask_message
 from ganger.interpreting.workloads.reporters.kai import EVICTION_ANNOTATIONS
 from ganger.interpreting.workloads.trimming.required_topologies import REQUIRED_TOPOLOGY_ANNOTATIONS
 

@@ -9,11 +9,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from ganger.domain.errors import FieldError
-from ganger.domain.kube.api_history import FIELDS, KIND_VERSIONS, RUNTIME, UNRELEASED, ServedApi
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.version_rules import NEWEST
 from ganger.domain.state.state import State
 from ganger.interpreting.admission import faults
+from ganger.interpreting.workloads.api_history import FIELDS, KIND_VERSIONS, RUNTIME, UNRELEASED, ServedApi
 from ganger.interpreting.workloads.jobs.manifests import format_path
 from ganger.interpreting.workloads.jobs.pods_of_jobs import qualified_kind
 from ganger.interpreting.workloads.jobs.reader import FieldPath, JobReader

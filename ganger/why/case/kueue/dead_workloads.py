@@ -10,7 +10,6 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from ganger.advising.unread_objects import is_pod_list_trustworthy
-from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339
@@ -22,6 +21,7 @@ from ganger.interpreting.workloads.read_kinds.objects import find_manifest
 from ganger.interpreting.workloads.read_kinds.pod_status import stored_trouble_status
 from ganger.interpreting.workloads.read_scope import has_unreadable
 from ganger.interpreting.workloads.reporters.kubelet import container_reports
+from ganger.text.ages import format_duration
 from ganger.trial.setbacks import is_termination_overdue
 from ganger.why.case.case import Case
 from ganger.why.case.failed_pods import (

@@ -4,7 +4,6 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple, TypeAlias
 
-from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.wording import by_count, first_few, its_pods_clause
 from ganger.domain.objects import POD_GROUP, Pod
@@ -12,6 +11,7 @@ from ganger.interpreting.findings.commands import Command
 from ganger.interpreting.findings.finding import Effect, Finding, Quoted, Remedy
 from ganger.interpreting.findings.remedy_kinds import RemedyKind
 from ganger.interpreting.workloads.jobs.job_view import JobView
+from ganger.text.ages import format_duration
 from ganger.why.case.case import Case
 from ganger.why.case.failed_pods import has_failed_part
 

@@ -5,7 +5,6 @@ from itertools import takewhile
 
 from msgspec.structs import replace
 
-from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.wording import first_few
 from ganger.domain.objects import Pod
@@ -21,6 +20,7 @@ from ganger.interpreting.workloads.read_kinds.events import events_about
 from ganger.interpreting.workloads.read_kinds.node_pools import NODE_POOL
 from ganger.interpreting.workloads.reporters import cluster_autoscaler, karpenter
 from ganger.interpreting.workloads.reporters.cluster_autoscaler import ScaleUpAnswer, ScaleUpObstacle
+from ganger.text.ages import format_duration
 from ganger.why.case.case import Case
 from ganger.why.checks.common.node_health import is_node_ready
 from ganger.why.checks.common.pod_faults import unbound_pods

@@ -5,7 +5,6 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.wording import by_count, count_noun, first_few, its_pods_clause
 from ganger.domain.state.gpu.job_records import LONGEST_JOB_BACKOFF_US
@@ -15,6 +14,7 @@ from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, S
 from ganger.interpreting.workloads.jobs.reader import JobPart, PodRole, is_active, role_index
 from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader
 from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.text.ages import format_duration
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import is_workload_admitted
 from ganger.why.checks.check import Check

@@ -11,7 +11,6 @@ from typing import ClassVar, Final
 
 from msgspec.structs import replace
 
-from ganger.domain.kube.ages import for_duration_suffix
 from ganger.domain.kube.phrase import Phrase, Private, Ref, join_phrases
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
 from ganger.domain.kube.resources import CPU
@@ -27,6 +26,7 @@ from ganger.interpreting.quota.kai import GPU
 from ganger.interpreting.quota.volcano import CLUSTER, OVERCOMMIT, SHARE
 from ganger.interpreting.workloads.queues.gang_queues import GangQueueReader
 from ganger.interpreting.workloads.trimming.declaration import ReadKind
+from ganger.text.ages import for_duration_suffix
 from ganger.why.case.case import Case
 from ganger.why.case.same_cause import causes_in_messages
 from ganger.why.checks.awaited.quota_users import (

@@ -7,7 +7,6 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.advising.unread_kinds import unread_kinds_hint
-from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.phrase import Phrase, Private, Ref
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.wording import by_count, count_noun, first_few
@@ -34,6 +33,7 @@ from ganger.interpreting.workloads.reporters.cluster_autoscaler import (
     unknown_reason_obstacle,
 )
 from ganger.interpreting.workloads.reporters.karpenter import KARPENTER, NODE_CLAIM_EVENT_NAMESPACE
+from ganger.text.ages import format_duration
 from ganger.why.case.case import Case
 from ganger.why.case.message_causes import names_cause
 from ganger.why.checks.check import Check

@@ -5,7 +5,6 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.phrase import Phrase, RefList, phrase
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import by_count, compress_names, count_noun, first_few
@@ -21,6 +20,7 @@ from ganger.domain.state.gpu.job_records import PROPER_RUN_US, RETURN_US, return
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Topic
 from ganger.interpreting.workloads.controllers.free_room import FreeRoom
+from ganger.text.ages import format_duration
 from ganger.why.case.case import Case
 from ganger.why.case.due_releases import pods_to_be_released
 from ganger.why.case.equal_jobs import representative_case

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterable, Iterator
 
-from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import by_count, compress_names, count_noun, first_few
@@ -27,6 +26,7 @@ from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Effect, Finding, Refusal
 from ganger.interpreting.findings.shortage_words import describe_nominated_pods
 from ganger.interpreting.workloads.jobs.owners import owning_job_of
+from ganger.text.ages import format_duration
 from ganger.why.case.case import Case
 from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.checks.check import Check

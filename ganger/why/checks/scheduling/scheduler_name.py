@@ -7,7 +7,6 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import SECOND
@@ -22,6 +21,7 @@ from ganger.interpreting.workloads.jobs.per_state import once_per_state
 from ganger.interpreting.workloads.read_kinds.events import KUBE_EVENT, events_about
 from ganger.interpreting.workloads.read_kinds.other_schedulers import is_same_scheduler
 from ganger.interpreting.workloads.trimming.verdicts import GATED
+from ganger.text.ages import format_duration
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.checks.binding.kai_binder import waits_for_kai_binder

@@ -8,13 +8,13 @@ from typing import Final, NamedTuple
 import numpy as np
 from msgspec.structs import replace
 
-from ganger.domain.kube.ages import for_duration_suffix
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.contention import pod_start_time
 from ganger.interpreting.findings.quota_shortage import QuotaShortage
 from ganger.interpreting.findings.shortage import Holder, Horizon, ShortageRow
+from ganger.text.ages import for_duration_suffix
 from ganger.why.case.case import Case
 from ganger.why.checks.awaited.ending_jobs import pod_will_end, running_job_of
 from ganger.why.checks.awaited.quota_users import MAX_EXAMINED_JOBS

@@ -3,7 +3,6 @@
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import by_count, count_noun
@@ -11,6 +10,7 @@ from ganger.domain.objects import Pod
 from ganger.interpreting.findings.finding import Effect, Finding, Topic
 from ganger.interpreting.workloads.read_kinds.pod_status import stored_trouble_status, unready_since
 from ganger.interpreting.workloads.reporters.kubelet import ContainerReport, container_reports
+from ganger.text.ages import format_duration
 from ganger.why.case.case import Case
 from ganger.why.case.warnings import RECENT_US, warnings_after_start
 from ganger.why.checks.check import Check

@@ -8,11 +8,11 @@ Pods.
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
-from ganger.domain.kube.api_history import RUNTIME
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
+from ganger.interpreting.workloads.api_history import RUNTIME
 from ganger.interpreting.workloads.jobs.manifests import (
     ManifestSection,
     fault_of,

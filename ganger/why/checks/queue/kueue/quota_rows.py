@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator, Sequence
 
-from ganger.domain.kube.ages import for_duration_suffix
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.interpreting.findings.quota_shortage import (
@@ -22,6 +21,7 @@ from ganger.interpreting.quota.objects import (
     total_request,
 )
 from ganger.interpreting.quota.tree import QuotaTree
+from ganger.text.ages import for_duration_suffix
 from ganger.why.case.kueue.dead_workloads import dead_workloads
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
 from ganger.why.checks.queue.kueue.more_quota import lacking_resources, request_of_workload

@@ -10,7 +10,7 @@ Sources: Kubernetes, pkg/kubelet/lifecycle/handlers.go, cri-client and mount-uti
 import re
 from typing import Final
 
-from ganger.domain.kube.url_masking import HIDDEN, mask_secrets
+from ganger.text.url_masking import HIDDEN, mask_secrets
 
 _SIGNS: Final = ("://", "=", "command", "exec", "hook", "redirects", "spec.template")
 """Each form below has one of these. Most messages have none, and are not searched."""

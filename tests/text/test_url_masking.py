@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.domain.kube.url_masking import mask_secrets
+from ganger.text.url_masking import mask_secrets
 
 
 @pytest.mark.parametrize(
