@@ -16,7 +16,7 @@ export PIP_REQUIRE_VIRTUALENV := 0
 export PIP_USER := 0
 
 # The system's Python comes first. Distributions optimize their builds; pyenv's take a fifth longer.
-VERSIONS := python3.13 python3.12 python3.11
+VERSIONS := python3.14 python3.13 python3.12 python3.11
 PYTHON := $(addprefix /usr/bin/,$(VERSIONS)) $(VERSIONS) python3 python
 VENV_PYTHON := .venv/bin/python
 # A lock file is complete. Without --no-deps, pip 23.0 looks for the newest release of a package that

@@ -17,6 +17,7 @@ from ganger.api.cross_site import is_from_browser
 from ganger.api.errors import RequestEntityTooLarge, UnsupportedMediaType, bad_value_error
 from ganger.api.protobuf import PROTOBUF, UnknownKind, read_protobuf
 from ganger.domain.errors import BadRequest
+from ganger.domain.events.envelope import TOO_DEEP
 from ganger.domain.kube.kinds import Kind
 from ganger.interpreting.admission.documents import count_json_collections, parse_json_value, read_documents
 
@@ -161,7 +162,7 @@ def _check_json(body: bytes) -> None:
             parse_json_value(body, "body")  # Python accepts more than JSON: this names the fault
         raise BadRequest(f"body: {fault or error}") from error
     except RecursionError as error:
-        raise BadRequest("body: it is nested too deep") from error
+        raise BadRequest(f"body: {TOO_DEEP}") from error
 
 
 def _describe_json_error(body: bytes) -> str | None:
@@ -170,7 +171,9 @@ def _describe_json_error(body: bytes) -> str | None:
         json.loads(body)
     except json.JSONDecodeError as error:
         return f"line {error.lineno}, column {error.colno}: {error.msg}"
-    except (ValueError, RecursionError) as error:
+    except RecursionError:
+        return TOO_DEEP
+    except ValueError as error:
         return f"not JSON: {error}"
     return None
 

@@ -10,7 +10,7 @@ from collections import deque
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from itertools import islice
-from typing import BinaryIO, Final
+from typing import BinaryIO, Final, TypeVar
 
 import msgspec
 
@@ -33,6 +33,8 @@ PROGRESS_INTERVAL: Final = 2000
 """Events between two reports of progress."""
 MAX_DEPTH: Final = 1000
 """Levels of nesting in a line. It is Python's limit on recursion, so no release has stored a deeper one."""
+
+_Form = TypeVar("_Form")
 
 _GZIP: Final = b"\x1f\x8b"
 _FORMAT_MARKERS: Final = (FORMAT.encode(), b'{"chainHash"', b'"format":"ganger-')
@@ -238,6 +240,13 @@ def _number_lines(source: Iterable[bytes]) -> Iterator[tuple[int, bytes]]:
             yield number, content + b"\n" if is_whole else content
 
 
+def decode_file_line(line: bytes, form: type[_Form]) -> _Form:
+    """Parse a line of a file. Raises msgspec.DecodeError, also if it has more than `MAX_DEPTH` levels."""
+    if is_nested_deeper(line, MAX_DEPTH):  # the decoder's own limit depends on the version of Python
+        raise msgspec.DecodeError(TOO_DEEP)
+    return decode_json(line, form)
+
+
 def _is_json(text: bytes) -> bool:
     try:
         decode_json(text, msgspec.Raw)
@@ -316,7 +325,7 @@ def parse_header(line: bytes) -> ArchiveHeader:
     if line.startswith(_GZIP):
         raise BadArchive("this is compressed with gzip, not zstd: decompress it first", line=1)
     try:
-        claim = decode_json(line, FormatHeader)
+        claim = decode_file_line(line, FormatHeader)
     except msgspec.DecodeError as error:
         raise BadArchive(f"this is not a {FORMAT} file: {error}", line=1) from error
     if claim.format != FORMAT:

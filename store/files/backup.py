@@ -44,6 +44,7 @@ from ganger.store.files.archive import (
     Archive,
     EventWithEnvelope,
     FormatHeader,
+    decode_file_line,
     export_log,
     parse_header,
     read_archive,
@@ -490,7 +491,7 @@ class _BackupReader:
                 f" larger than the file, the limit; {_IF_TRUSTED}"
             )
         try:
-            return decode_json(line, form)
+            return decode_file_line(line, form)
         except msgspec.DecodeError as error:
             raise BadBackup(f"this backup is damaged: line {self._read}: {error}") from error
 
@@ -545,7 +546,7 @@ def _refuse_unknown_contents(cluster: str, archive: Archive) -> Archive:
 
 def _parse_header(line: bytes) -> _Header:
     try:
-        claim = decode_json(line, _Claim)
+        claim = decode_file_line(line, _Claim)
         oldest = Release.parse(claim.oldest_release)
         if oldest > THIS_RELEASE:
             raise BadBackup(f"this backup needs ganger {oldest} or newer: upgrade ganger")

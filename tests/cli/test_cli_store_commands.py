@@ -458,6 +458,7 @@ def test_a_trace_is_simulated_into_the_store(folder: Path, ganger: Ganger, golde
 def test_a_damaged_log_is_not_exported_in_part(memory_cluster: MemoryCluster, ganger: Ganger) -> None:
     with sqlite3.connect("ganger.db") as connection:
         connection.execute("UPDATE events SET line = X'7B7D' WHERE position = 3")
+    connection.close()
 
     assert "position 3" in ganger.error("log", "export", "whole.log")
     assert not list(Path().glob("*whole.log"))

@@ -104,5 +104,6 @@ def test_existing_cluster_with_an_invalid_name_remains_usable(ganger: Ganger, fo
     ganger("apply", "-f", "-", stdin=MANIFESTS)
     with sqlite3.connect("ganger.db") as connection:
         connection.execute("UPDATE streams SET name = 'Team A'")
+    connection.close()
 
     assert ganger("--cluster", "Team A", "apply", "-f", "-", stdin=MANIFESTS).code == 0
