@@ -50,7 +50,7 @@ async def parse_object(request: Request, body: bytes) -> dict[str, Any] | None:
     if not body.strip():
         return None
     media_type = media_type_of(request)
-    if not media_type and not is_from_browser(request.headers):  # decision 63
+    if not media_type and not is_from_browser(request.headers):  # the official Python client sends none
         media_type = _JSON
     if media_type == PROTOBUF:
         with suppress(UnknownKind):

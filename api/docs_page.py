@@ -1,4 +1,8 @@
-"""The page `/docs`: Swagger UI for the server's own OpenAPI document (decision 64)."""
+"""The page `/docs`: Swagger UI for the server's own OpenAPI document.
+
+FastAPI's own page loads it from a CDN, which fails without internet, and lets another site's script see
+tokens. The page of fastapi-swagger needs an inline script, so only two of its files are served.
+"""
 
 from importlib.resources import files
 from typing import Final

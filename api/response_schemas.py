@@ -4,6 +4,8 @@ Each field has the docstring below its definition as its description. Python dro
 compiles a module, so they cost nothing at import. They are read from the source when the document is built.
 
 This module imports the answers of all tools, so no route imports it. Routes use `schemas.py`.
+
+One schema covers all versions of an event. A version that renames or removes a field needs its own.
 """
 
 import ast

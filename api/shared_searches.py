@@ -1,4 +1,4 @@
-"""The searches of `changes`, which go on between requests (decision 76).
+"""The searches of `changes`, which go on between requests.
 
 A search runs in a thread of its own, and requests only look at it. Requests with equal parameters and rights
 share a search. It ends a minute after the last look.
@@ -8,6 +8,9 @@ at which it was first asked. So a finished search answers a question only if it 
 otherwise a new search begins. By that rule alone, a client that does not repeat its position would never get
 a whole answer from a busy cluster. So a reader who got a partial answer from a search is *owed* the whole
 answer, which then says that it is behind the log.
+
+A search is no resource with POST and 202, since a read-only server would need a new right for that. Tenants
+share no search, since rights in Kubernetes cannot be listed and compared.
 """
 
 import asyncio

@@ -1,5 +1,8 @@
 """Reports new events to subscribers, whichever process appends them: one thread and one connection per
-store."""
+store.
+
+A connection for each log would exhaust PostgreSQL's connections at about a hundred clusters.
+"""
 
 import logging
 import select

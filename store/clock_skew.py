@@ -1,4 +1,7 @@
-"""Compares this machine's clock with the database's, so that no event gets a wrong time."""
+"""Compares this machine's clock with the database's, so that no event gets a wrong time.
+
+The newest time in a log cannot serve for that, since simulated logs have virtual times.
+"""
 
 import logging
 from collections.abc import Callable

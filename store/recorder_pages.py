@@ -3,6 +3,9 @@
 The pages also fence. A recorder takes over by adding an empty page, whose number is its epoch from then on.
 It may write only while the newest page has its epoch. So a restart never waits for a lease to run out.
 A recorder that also schedules must hold the lease of the stream, too.
+
+The log cannot replace the pages. It lacks the owners of gangs, the resourceVersions, and Events about objects
+that have not arrived yet.
 """
 
 from collections.abc import Iterator

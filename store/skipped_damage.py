@@ -1,6 +1,6 @@
 """Lets a question go on without a damaged event. Elsewhere, a read that reaches one raises DamagedEvent.
 
-The rule has four parts (decision 75):
+The rule has four parts (decision 69):
 
 1. A question runs in a block of `skipping_damage`, where a history by subject or type leaves the event out.
 2. No State is folded across the event. The States from there to the next snapshot are unreadable, and a part

@@ -2,6 +2,9 @@
 
 The guard finds the route with the application's own patterns, in their order. So no spelling of a path is
 checked as one route and answered by another. It stands before the fast path, and before a cluster is opened.
+
+A route without a rule is refused. A FastAPI dependency could not do this job: it would run after the request
+has taken a slot, and the fast path would skip it.
 """
 
 from collections.abc import Awaitable, Callable, Sequence

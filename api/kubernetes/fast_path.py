@@ -2,6 +2,9 @@
 
 It gives the same answers as FastAPI's routes, which are also in the OpenAPI document. The routes handle all
 other requests: with query parameters, for a cluster that is not open yet, or for another media type.
+
+Matching routes and resolving dependencies cost much of a request's CPU time, during which no other thread can
+schedule. A new rule belongs in the functions that both ways call, never in a route.
 """
 
 import re

@@ -1,5 +1,8 @@
 """Patches: the formats of a PATCH, and how each changes an object.
 
+The result is admitted like a PUT, so patches need no rules of their own. There is no server-side apply, since
+the log would have to store an owner for every field.
+
 Sources: RFC 6902 (JSON patch), RFC 7386 (merge patch); k8s.io/apiserver, endpoints/handlers.
 """
 

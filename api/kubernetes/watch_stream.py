@@ -3,6 +3,9 @@
 One reader reads the log for all clients of a cluster and buffers the newest changes. Each client gets those
 that it selects, as fast as it reads. A client that begins at an older position, or is too slow, reads the log
 by itself until it has caught up. Source: k8s.io/apiserver, storage/cacher; KEP-3157.
+
+The reader has a State of its own. If the worker fed the watches, each commit would wait for the rendering,
+and the decisions of one transaction would appear as one change.
 """
 
 import asyncio

@@ -2,6 +2,10 @@
 
 Routes compute and cache their answers with all names. JSON, streams and plain text are filtered on their way
 out. A page is sent only if it was made of `redact_page_values`. Any other answer is refused.
+
+So a new route or field needs no code here, if it follows three rules. A sentence names an object of another
+namespace as `namespace/name`. A search by name uses `make_visibility_predicate` before it counts or sorts.
+The route reads through the served `Cluster`, and no cache in the store has messages.
 """
 
 import re

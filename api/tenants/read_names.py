@@ -7,6 +7,8 @@ that an answer must hide, although it lacks the parts of the log for which nobod
 The manifests of a State's objects can only make more words visible. They are read when a user needs them.
 
 The index needs about 100 bytes of memory for each of its events, and a few hundred for each Pod.
+
+It is not in the store, since read-only servers could not build it there.
 """
 
 import threading

@@ -1,4 +1,7 @@
-"""Sphinx's settings for `make site`. The source folder is the repository, and toc.yml is the navigation."""
+"""Sphinx's settings for `make site`. The source folder is the repository, and toc.yml is the navigation.
+
+So a relative link means the same on the site and in the repository. MkDocs expects all pages in one folder.
+"""
 
 import sys
 from pathlib import Path

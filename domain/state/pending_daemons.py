@@ -1,7 +1,9 @@
 """The pending Pods of DaemonSets that another scheduler is to bind, by their nodes.
 
 `ganger schedule` logs a `wait` for its own pending Pods, and for those of DaemonSets. So a Pod of another
-scheduler that has a wait belongs to a DaemonSet. Older logs and those of a recorder have none (decision 77).
+scheduler that has a wait belongs to a DaemonSet. Older logs and those of a recorder have none.
+
+If the reducer read the Pod's owner instead, older logs would be decided differently.
 """
 
 from ganger.domain.kube.node_selectors import NODE_NAME_FIELD, Requirement, SelectorTerm

@@ -2,6 +2,9 @@
 
 A refusal is evaluated on the State at its first verdict, and a binding on the State before it. A refusal that
 only a list shows is evaluated once all kinds are listed, and an incomplete group on the current State.
+
+Advice is decided after the commit, so a slow or failing decision cannot delay the record. A killed recorder
+can lose advice; the next one gives it for the Pods that still wait.
 """
 
 import hashlib

@@ -1,4 +1,8 @@
-"""Lists the operations of a period, each with the jobs that it has hurt (decision 73)."""
+"""Lists the operations of a period, each with the jobs that it has hurt.
+
+It judges no change by itself, but groups what `why` blames, so the two cannot contradict each other. A trial
+of each job before and after each change would cost jobs times changes.
+"""
 
 import math
 import time

@@ -3,6 +3,9 @@
 It has a State of its own, so it needs no lock of the cluster. Its checkpoint is saved last, and so says up to
 which position all three caches are filled. A fold that was killed goes on from there. What a fold cannot
 save stays in its memory.
+
+Writers run it too, since read-only servers would otherwise fold the whole log for each report. On the
+writer's own State, each decision would wait for it, and an error in a report would stop the scheduler.
 """
 
 from bisect import bisect_right

@@ -1,7 +1,10 @@
-"""Makes the cache of reports of a pruned log from that of the longer log (decision 67).
+"""Makes the cache of reports of a pruned log from that of the longer log.
 
 The checkpoint stays at its position, and loses what no window after the cut needs. Only the blocks with a job
 from before the cut are read.
+
+To fold the remaining events again would take hours on a long log, and would lose the past of the jobs that
+span the cut. If the disk is full or the fold fails, the prune goes on and drops this cache.
 """
 
 from collections.abc import Callable, Sequence

@@ -1,4 +1,9 @@
-"""Runs the two forks of a what-if: along the later events of the log, and then until nothing is due."""
+"""Runs the two forks of a what-if: along the later events of the log, and then until nothing is due.
+
+One fork has the change, and the other does not. The log itself is no baseline, since any simulation differs
+from it in timing, which would hide the effect of the change. Neither clock advances until both forks have
+done all that is due, so at a deadline both have come equally far.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple

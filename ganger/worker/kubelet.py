@@ -2,7 +2,11 @@
 
 A bound Pod runs at once and ends after its run time, or fails at its activeDeadlineSeconds. A deleted Pod
 ends after its grace period, even if its node no longer exists. If it has finalizers, it is then reported as
-Failed and stays. A phase that a manifest has set is not changed. Decision 11 has all the rules.
+Failed and stays. A phase that a manifest has set is not changed. docs/reference/testing.md has all the rules.
+
+A victim takes its whole grace period, so the next gang is tried while it still terminates, as under
+kube-scheduler. A user's deletion with the default period ends at once, or the user's next Pod would not find
+the capacity free.
 """
 
 import heapq

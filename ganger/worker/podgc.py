@@ -1,7 +1,11 @@
 """Pod garbage collection: Pods on a deleted node end after some time.
 
 Pods that were imported from another cluster stay: if their node is missing there, that is a recorded fact.
-Source: Kubernetes 1.37, pkg/controller/podgc; decision 11.
+Source: Kubernetes 1.37, pkg/controller/podgc.
+
+The seconds are counted from the log, so a fork or a restarted process ends the Pods at the same time.
+Kubernetes takes 40 to 80 seconds, also removes finished Pods, and writes `DisruptionTarget`. `ganger test`
+runs this only on request, since real schedulers were recorded without it.
 """
 
 from ganger.domain.events.envelope import IMPORT, decode_line

@@ -14,6 +14,9 @@ A backup is JSON lines, compressed with zstd:
 
 Other processes may write and prune during a backup. It reads in one transaction, which gives the store as it
 was at one moment. Snapshots are left out, since they can be computed from the log.
+
+`pg_dump` and SQLite's own backup would give two formats, and no way from one database to the other. tar and
+zip cannot be both written to and read from a pipe.
 """
 
 import hashlib

@@ -2,6 +2,8 @@
 
 A page has the changes since the page before, or all entries. Reading the pages in order gives the same
 dictionaries, with their keys in the same order. Pages are JSON, since objects can have numbers of any size.
+
+Users' stores contain the types of the entries. So a new field must come last, and have a default.
 """
 
 from collections import defaultdict

@@ -3,6 +3,9 @@
 This replaces `http.client`, which writes head and body separately, and parses headers as an email. For
 small requests, that costs most of the cpu. urllib3 still opens the connection, and decompresses the body.
 Source: RFC 9112.
+
+A dry run of a binding takes 190 µs of CPU time here, and 480 µs with urllib3. pycurl and pyreqwest are hardly
+faster, and have their own TLS and proxy code, which would have to accept the same kubeconfigs.
 """
 
 import io

@@ -2,6 +2,9 @@
 
 A redirect is followed on the same host only, and never from https to http. `Authorization` follows it to
 another port only over TLS, where the certificate proves who is there. No error has a password of a URL.
+
+This module uses private names of urllib3, for SOCKS, to read a watch in bursts, and to borrow a connection.
+Its tests fail if a release changes them.
 """
 
 import io

@@ -2,6 +2,9 @@
 
 The file is mapped, so its objects are views like those of a small text. Pages that were read count as memory
 of the process until they are released. So whoever goes through the text releases them now and then.
+
+The original is not mapped: it may be compressed, and a process is killed if a mapped file shrinks. One
+streaming pass is not enough, since groups must come before their Pods, and the newer of two copies counts.
 """
 
 import mmap

@@ -79,8 +79,8 @@ def _parse_whole_document(content: Text, part: TextPart, source: str) -> Iterato
 # Reads an item of a list in YAML with ryaml, if that is sure to give what `read_documents` gives.
 #
 # ryaml is eight times as fast. But it has other rules for words such as `y` and `1e-07`, takes duplicate
-# keys, and has no limits. So it gets only items in the plain block style that kubectl prints. See decision
-# 52.
+# keys, and has no limits. So it gets only items in the plain block style that kubectl prints. Other fast
+# parsers, such as rapidyaml, read more values differently from kubectl.
 
 
 _MAX_BYTES: Final = 256 << 10

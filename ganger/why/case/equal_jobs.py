@@ -2,6 +2,9 @@
 
 A long queue has few kinds of job. Two jobs are equal if all their Pods exist and the scheduler refuses them
 alike, or if Kueue leaves both suspended and they would create the same Pods. Their names and ages may differ.
+
+Otherwise the cost grows with the square of the backlog. A new field of a Pod may make equal jobs differ. Jobs
+with claims, and the gangs of Volcano and KAI, share no findings.
 """
 
 from collections.abc import Hashable

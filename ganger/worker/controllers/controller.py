@@ -1,7 +1,11 @@
-"""The interface of a simulated controller. Decision 42 has the reasons.
+"""The interface of a simulated controller.
 
 A controller is level-triggered, like those of Kubernetes. An event only says which objects to look at. What
 to write follows from the State alone, so a controller that starts anew does what the old one had left.
+
+Controllers write ordinary events, after the kubelet and before the scheduler. So a replay needs none of them,
+and they can change without a new revision of the rules, which they could not as a part of the reducer. A fork
+runs its own controllers. None writes to the log of an observed cluster.
 """
 
 from abc import ABC, abstractmethod

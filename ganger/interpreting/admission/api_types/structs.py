@@ -4,6 +4,10 @@ A class is named after its Go struct and knows every field of it, so that what i
 is an unknown field: preserved, since the log stores what a user wrote, and warned about. JSON null is
 as absent, and no field is required here: that is validation's part.
 Source: k8s.io/apimachinery, runtime/serializer/json.
+
+People search for the exact words of Kubernetes' errors, which name a Go struct, a path and a Go type. msgspec
+does not give that location, and drops unknown fields. pydantic took a quarter of the CPU time of `why`, just
+to be imported and to build its models.
 """
 
 from collections.abc import Mapping, Sequence
