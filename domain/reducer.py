@@ -206,7 +206,7 @@ def _move_pod_to_group(state: State, pod: Pod, group: str | None, position: int,
     """Move a Pod to another group, since another gang system's group may be seen after its Pods."""
     with PodChange(state, pod):
         before, pod.group = pod.group, state.intern_group_key(group)
-    if state.queue.by_demand and is_active_on_node(pod):
+    if state.gpu.policy is not None and is_active_on_node(pod):
         state.queue.record_change(ChangeKind.FREED, position)  # as a victim it has the priority of its group
     if before is None:
         state.queue.drop(pod.subject)

@@ -23,21 +23,14 @@ help it: docs/decisions/0008-a-rejected-gang-is-retried-only-after-a-relevant-ch
 import enum
 import heapq
 from collections.abc import Callable, Iterator
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple, Protocol, TypeAlias, TypeVar
 
 import msgspec
 
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
 from ganger.domain.objects import copy_records
-from ganger.domain.queue.demand_classes import DemandClasses
-from ganger.domain.queue.refused_entities import (
-    NAMESPACE,
-    MinimumDemand,
-    NamespaceQueues,
-    RefusedEntities,
-    SortKey,
-)
+from ganger.domain.queue.minimum_demand import MinimumDemand
 
 INCOMPLETE_REPORT_US = 300 * SECOND
 """How long the Pods of an incomplete tree wait before their condition reports it. This is the longest time
@@ -45,6 +38,9 @@ for which kube-scheduler leaves a Pod in its queue of unschedulable Pods."""
 
 OWN_PLUGIN = "ganger"
 """The plugin name of the gates that only ganger has."""
+
+SortKey: TypeAlias = tuple[int, bool, int, int, int, str, str, str]
+"""The order of the queue, as `Entity.sort_key` gives it."""
 
 Entry = TypeVar("Entry", bound=tuple[Any, ...])
 """An entry of a heap: sort keys, then the version and the name of an entity."""
@@ -199,6 +195,20 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
         return (*rank, self.timestamp, self.arrival, namespace, name, self.uid)
 
 
+class PolicyIndex(Protocol):
+    """A scheduling policy's own index of the entities, by which it retries refused ones without hints."""
+
+    def put(self, entity: Entity, queue: "Queue") -> bool:
+        """Index an entity of `queue` again, and return whether the policy alone decides when it is tried."""
+
+    def drop(self, name: str) -> None:
+        """Remove an entity that has left the queue."""
+
+    @property
+    def has_refused(self) -> bool:
+        """Whether there are refused entities that the policy could try at any time."""
+
+
 _NO_REQUEST = RefusedRequest((), 0)
 _SPARE_ENTRIES = 32
 """Outdated entries that a heap may have, however few entities there are."""
@@ -226,9 +236,6 @@ class Queue:
     `last_changes[k]` is the position of the last change of kind `k`. No hint is asked for an entity while
     it is being tried. So any change of the kind that it waits for causes another attempt, if the change came
     after the snapshot of its attempt.
-
-    Under the policy `gpu`, a rejected entity is in `refused` too. It waits for no hint, unless it waits
-    for its victims.
     """
 
     def __init__(self) -> None:
@@ -257,14 +264,9 @@ class Queue:
         self._wake_condition_of: dict[str, tuple[WakeCondition, int]] = {}
         """The wake condition and the number of Pods of each entity in `_waiting_for_change`."""
         self.by_clock = False
-        self.by_demand = False
-        self.refused = RefusedEntities()
-        self.ungated = NamespaceQueues()
-        """Under the policy `gpu`, all entities that may be tried, whatever their demand."""
-        self.classes = DemandClasses()
-        """Those of them that only wait for capacity for a demand."""
-        self.without_demand = NamespaceQueues()
-        """The others, such as new entities. An entity that is set aside is in neither of the two."""
+        """Whether a refused group is tried again after each backoff, even if nothing has changed."""
+        self.policy_index: PolicyIndex | None = None
+        """Set by a policy that retries entities by its own rule. kube-scheduler has none."""
         self._touched: set[str] | None = None
 
     def track_changes(self) -> set[str]:
@@ -272,14 +274,10 @@ class Queue:
         self._touched = set()
         return self._touched
 
-    def configure(self, *, by_clock: bool, by_demand: bool) -> None:
-        self.by_clock, self.by_demand = by_clock, by_demand
-        if not by_demand:
-            self.refused, self.ungated = RefusedEntities(), NamespaceQueues()
-            self.classes, self.without_demand = DemandClasses(), NamespaceQueues()
-
-    def copy(self) -> "Queue":
+    def copy(self, policy_index: PolicyIndex | None = None) -> "Queue":
+        """Return an independent queue. A policy owns its index, so pass the copy that the policy has made."""
         other = Queue()
+        other.policy_index = policy_index
         other.entities, other.last_changes = copy_records(self.entities), self.last_changes.copy()
         other._versions, other.newest_version = self._versions.copy(), self.newest_version
         other._untried, other._ready = self._untried.copy(), self._ready.copy()
@@ -293,9 +291,6 @@ class Queue:
             for of_kind in self._waiting_for_change
         ]
         other._wake_condition_of, other.by_clock = self._wake_condition_of.copy(), self.by_clock
-        other.by_demand, other.refused = self.by_demand, self.refused.copy()
-        other.ungated, other.classes = self.ungated.copy(), self.classes.copy()
-        other.without_demand = self.without_demand.copy()
         return other
 
     def lane_of(self, entity: Entity, now: int) -> Lane:
@@ -340,21 +335,9 @@ class Queue:
             self._remove_from_waiting(name)
         if asks is not None:
             self._asks[name] = asks
-        # 2. The policy `gpu` has its own queues. An unchanged refused entity waits only there.
-        if self.by_demand:
-            self._remove_from_gpu_indexes(name)
-            if entity.gate is None:
-                waits_for_capacity = entity.verdict is LastOutcome.REJECTED and not self.is_woken(entity)
-                order, demand = entity.sort_key(), self._asks[name].demand if waits_for_capacity else None
-                self.ungated.add(name, order, order[NAMESPACE])
-                if demand is None:
-                    self.without_demand.add(name, order, order[NAMESPACE])
-                else:
-                    self.classes.add(name, order, demand)
-                if entity.rejected:
-                    self.refused.add(name, order, demand)
-                if waits_for_capacity:
-                    return
+        # 2. If the policy will retry it, nothing here must make it due.
+        if self.policy_index is not None and self.policy_index.put(entity, self):
+            return
         # 3. A gated entity is not tried. Only the time at which it reports an incomplete tree is indexed.
         if entity.gate is not None:
             if (reports_incomplete := entity.incomplete_report_us) is not None:
@@ -399,12 +382,8 @@ class Queue:
             self._untried.pop(name, None)
             self._remove_from_waiting(name)
             self._asks.pop(name, None)
-            if self.by_demand:
-                self._remove_from_gpu_indexes(name)
-
-    def _remove_from_gpu_indexes(self, name: str) -> None:
-        for lines in (self.refused, self.ungated, self.classes, self.without_demand):
-            lines.discard(name)
+            if self.policy_index is not None:
+                self.policy_index.drop(name)
 
     def record_change(self, kind: ChangeKind, position: int) -> None:
         """Record the log position of a cluster change of this kind, without waking any entity."""
@@ -504,7 +483,9 @@ class Queue:
     def has_several_due(self) -> bool:
         """Whether several entities may be ready to try, as of the last `next_entity_to_try` call."""
         self._move_untried_to_ready()
-        return len(self._ready) + len(self._backoff_pods) > 1 or bool(self.refused.lines)
+        if len(self._ready) + len(self._backoff_pods) > 1:
+            return True
+        return self.policy_index is not None and self.policy_index.has_refused
 
     def _move_untried_to_ready(self) -> None:
         for name, version in self._untried.items():

@@ -14,7 +14,7 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.greedy import Numbers
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.queue.refused_entities import MinimumDemand
+from ganger.domain.queue.minimum_demand import MinimumDemand
 from ganger.domain.scheduling.gpu.reservation import ReservationPurpose, apply_reservations
 from ganger.domain.scheduling.gpu.reservations import reservations_blocking
 from ganger.domain.scheduling.gpu.whole_gangs import evictable_units

@@ -7,15 +7,15 @@ import msgspec
 from ganger.domain.caches import bounded_cache
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.objects import POD_GROUP
+from ganger.domain.queue.minimum_demand import MinimumDemand
 from ganger.domain.queue.queue import Entity, RefusedRequest
-from ganger.domain.queue.refused_entities import MinimumDemand
 from ganger.domain.state.state import State
 
 
 def refused_request_of(state: State, entity: Entity, *, is_refused: bool = True) -> RefusedRequest:
     """Return the Pod shapes, count and topology that `entity` requests, without Pods being deleted."""
     shapes = [pod.spec.shape for pod in state.pending_pods_of(entity) if pod.deletion is None]
-    demand = demand_of(state, entity) if state.queue.by_demand and is_refused else None
+    demand = demand_of(state, entity) if state.gpu.policy is not None and is_refused else None
     return RefusedRequest(
         tuple(dict.fromkeys(shapes)), len(shapes), _child_topology_keys(state, entity), demand
     )

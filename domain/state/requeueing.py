@@ -120,7 +120,7 @@ def update_group_entity(state: State, name: str, waiting: EntityPendingPods, pos
     entity.changed = position
     set_gate_and_order(state, entity, gate_of_group(state, root, waiting, oldest), waiting.gpus, at)
     backdate_wait_start(state, entity, root, state.pods[next(reversed(waiting.pending))])
-    favours_short_gangs = bool(state.schedules) or state.queue.by_demand
+    favours_short_gangs = bool(state.schedules) or state.gpu.policy is not None
     entity.is_short = favours_short_gangs and root is not None and state.is_below_minimum(root)
     # 3. Track since when its tree has had no root.
     if root is not None and root.parent is None:
@@ -149,7 +149,7 @@ def update_entity_after_binding(state: State, pod: Pod, group: str, position: in
     elif oldest.arrival > entity.snapshot:  # all pending Pods are newer than the last attempt: a new entity
         state.queue.drop(name)
         update_group_entity(state, name, waiting, position, oldest.queued_us)
-    elif waiting.terminating or (entity.rejected and state.queue.by_demand):
+    elif waiting.terminating or (entity.rejected and state.gpu.policy is not None):
         update_group_entity(state, name, waiting, position, at)
     elif entity.arrival == pod.arrival:  # the oldest pending Pod is another Pod now
         entity.arrival = oldest.arrival
@@ -191,7 +191,7 @@ def record_attempt(state: State, attempt: ev.GroupAttempted, position: int, _: i
             f"same as the attempt at {attempt.same_as}, but the last findings are at {entity.findings_at}"
         )
     # 3. Requeue. Under the policy `gpu` a refusal has no backoff: the cycle checks for free capacity.
-    if state.queue.by_demand and entity.verdict is LastOutcome.REJECTED:
+    if state.gpu.policy is not None and entity.verdict is LastOutcome.REJECTED:
         entity.due_us, entity.woken = attempt.at, 0
         state.queue.put(entity, asks)
         return
@@ -219,7 +219,9 @@ def simulate_repeated_refusal(
 def _requeue(state: State, entity: Entity, at: int, asks: RefusedRequest, queued: int) -> None:
     """Put an entity back into the queue, after a failed attempt with a backoff based on its Pod count."""
     if entity.verdict is not LastOutcome.UNTRIED:
-        entity.timestamp = entity.timestamp if state.queue.by_demand and entity.rejected else at
+        keeps_its_wait = state.gpu.policy is not None and entity.rejected
+        if not keeps_its_wait:
+            entity.timestamp = at
         entity.due_us = entity_backoff_end(state, at, entity.errors or entity.unschedulable, queued)
         if entity.is_short and entity.rejected and not state.queue.by_clock:
             entity.due_us = at  # no backoff, so that a gang below its minimum gets freed capacity first

@@ -241,8 +241,10 @@ class State:
 
     def configure(self, config: SchedulerConfigured) -> None:
         """Apply `config`. If the policy changes, the caller must put each entity into the queue again."""
-        self.config, self.gpu.policy = config, None if self.is_observe_only else config.gpu
-        self.queue.configure(by_clock=config.retry == "byClock", by_demand=self.policy is not None)
+        self.config = config
+        self.gpu.set_policy(None if self.is_observe_only else config.gpu)
+        self.queue.by_clock = config.retry == "byClock"
+        self.queue.policy_index = self.gpu.queue_index
         self.gpu_claims.named = () if self.policy is None else self.policy.gpu_resources
         recorded = self.observed.gpu_resources if self.observed else ()
         self.gpu_resources = tuple(dict.fromkeys((*self.gpu_claims.named, *recorded)))
@@ -844,13 +846,14 @@ class State:
         other.nodes, other.node_records = self.nodes.copy(), self.node_records.copy()
         other.other_objects = {kind: copy_records(objects) for kind, objects in self.other_objects.items()}
         other.read_objects = {kind: objects.copy() for kind, objects in self.read_objects.items()}
-        other.queue, other.claims, other.specs = self.queue.copy(), self.claims.copy(), SpecCache()
+        other.claims, other.specs = self.claims.copy(), SpecCache()
         other.listed, other.absent, other.budgets = (
             self.listed.copy(),
             self.absent.copy(),
             self.budgets.copy(),
         )
         other.gpu_claims, other.gpu = self.gpu_claims.copy(), self.gpu.copy()
+        other.queue = self.queue.copy(other.gpu.queue_index)
         other.priority_classes = self.priority_classes.copy()
         other.bound_priorities = self.bound_priorities.copy()
         other.group_priorities = self.group_priorities.copy()

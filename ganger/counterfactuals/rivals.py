@@ -22,8 +22,8 @@ from ganger.domain.nodes.eligibility import fits_if_empty, node_eligibility
 from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.nodes.pods_that_fit import count_pods_that_fit
 from ganger.domain.objects import POD_GROUP, Pod, PodStage
+from ganger.domain.queue.minimum_demand import MinimumDemand
 from ganger.domain.queue.queue import Entity
-from ganger.domain.queue.refused_entities import MinimumDemand
 from ganger.domain.scheduling.capacity_bound import CapacityBound
 from ganger.domain.scheduling.nominated_nodes import blocking_daemon_pods, reserve_requests
 from ganger.domain.state.asks import demand_of

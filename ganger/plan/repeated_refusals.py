@@ -27,8 +27,8 @@ from ganger.domain.events import Event, Payload
 from ganger.domain.kube.times import SECOND
 from ganger.domain.objects import POD_GROUP, Pod
 from ganger.domain.queue.backoff import backoff_us
+from ganger.domain.queue.minimum_demand import MinimumDemand
 from ganger.domain.queue.queue import Entity, Lane, LastOutcome, RefusedRequest
-from ganger.domain.queue.refused_entities import MinimumDemand
 from ganger.domain.reducer import fold
 from ganger.domain.scheduling.capacity_bound import CapacityBound
 from ganger.domain.scheduling.decision import Decision

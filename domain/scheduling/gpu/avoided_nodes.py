@@ -18,8 +18,8 @@ from ganger.domain.events import BINDING_REFUSED
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import GPU_DEVICES, PODS
 from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.queue.minimum_demand import MinimumDemand
 from ganger.domain.queue.queue import Entity
-from ganger.domain.queue.refused_entities import MinimumDemand
 from ganger.domain.scheduling.gpu.contested_nodes import nodes_fitting_if_empty
 from ganger.domain.state.asks import demand_of
 from ganger.domain.state.gpu.job_records import job_subject_of_entity

@@ -14,9 +14,8 @@ from heapq import heappop, heappush, merge
 from typing import Final, NamedTuple
 
 from ganger.domain.objects import Pod
-from ganger.domain.queue.demand_classes import DemandClass
+from ganger.domain.queue.minimum_demand import MinimumDemand
 from ganger.domain.queue.queue import ChangeKind, Entity, Lane, LastOutcome
-from ganger.domain.queue.refused_entities import MinimumDemand
 from ganger.domain.scheduling.capacity_bound import CapacityBound
 from ganger.domain.scheduling.gpu.avoided_nodes import (
     needs_plugin_devices,
@@ -30,6 +29,7 @@ from ganger.domain.scheduling.gpu.release import releasable_gangs
 from ganger.domain.scheduling.gpu.reservation import Reservation, ReservationPurpose
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.deadlines import latest_deadline, time_limits_revision
+from ganger.domain.state.gpu.demand_classes import DemandClass
 from ganger.domain.state.state import State
 
 _SPARE_ENTRIES: Final = 64
@@ -39,7 +39,8 @@ def entities_worth_attempting(
     state: State, now: int, order: GpuOrder, due: Entity | None
 ) -> Iterator[Entity]:
     """Yield, in scheduling order, the jobs due for an attempt and the refused jobs that may fit now."""
-    queue, reserved, capacity = state.queue, active_reservations(state, now), _FitChecker(state, now)
+    queue, backlog = state.queue, state.gpu.backlog
+    reserved, capacity = active_reservations(state, now), _FitChecker(state, now)
     # 1. An entity with a reservation or a nominated node may use capacity that others in its bucket may not.
     # It is always a candidate, unless it only holds nodes: then it is checked against its own bound.
     holders = {each.entity for each in capacity.holds}
@@ -48,20 +49,21 @@ def entities_worth_attempting(
     individual_names = reserved_or_nominated | {
         name
         for name in holders
-        if (demand := queue.refused.demand_of(name)) is None or capacity.may_fit(demand, name, backfills=True)
+        if (demand := backlog.refused.demand_of(name)) is None
+        or capacity.may_fit(demand, name, backfills=True)
     }
     individuals = sorted(
         (queue.entities[name] for name in individual_names if name in queue.entities), key=order
     )
     # 2. All other entities are in buckets. Those without a demand, such as new entities, need no capacity.
-    buckets: list[LazyBucket] = [(line[0][0], iter(line)) for line in queue.without_demand.lines.values()]
-    for of_class in queue.classes.by_rounded.values():
+    buckets: list[LazyBucket] = [(line[0][0], iter(line)) for line in backlog.without_demand.lines.values()]
+    for of_class in backlog.classes.by_rounded.values():
         buckets += capacity.buckets_that_may_fit(of_class)
 
     def is_candidate(entity: Entity) -> bool:
         if entity.name in reserved_or_nominated or entity.name in holders:
             return False
-        if (demand := queue.refused.demand_of(entity.name)) is not None:
+        if (demand := backlog.refused.demand_of(entity.name)) is not None:
             return capacity.may_start(entity, demand)
         return (
             entity.verdict is LastOutcome.WAITING
@@ -220,12 +222,12 @@ class BackfillIndex:
         self._now = self._version = self._entries = 0
 
     def index_changed_entities(self, state: State, now: int) -> None:
-        queue = state.queue
+        queue, backlog = state.queue, state.gpu.backlog
         if now < self._now or self._entries > 2 * len(queue.entities) + _SPARE_ENTRIES:
             self._classes, self._entries = {}, 0
         self._now = now
         for name in queue.names_changed_since(self._version) if self._classes else ():
-            if (of_class := queue.classes.class_of(name)) and of_class.rounded in self._classes:
+            if (of_class := backlog.classes.class_of(name)) and of_class.rounded in self._classes:
                 self._index_entity(state, self._classes[of_class.rounded], name)
         self._version = queue.newest_version
 

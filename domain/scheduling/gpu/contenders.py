@@ -12,10 +12,11 @@ from itertools import chain, islice
 from typing import Final, TypeAlias
 
 from ganger.domain.kube.policy import FAIR
-from ganger.domain.queue.demand_classes import DemandClass, Head
+from ganger.domain.queue.minimum_demand import MinimumDemand
 from ganger.domain.queue.queue import Entity
-from ganger.domain.queue.refused_entities import TIMESTAMP, EntityQueue, MinimumDemand
 from ganger.domain.scheduling.gpu.avoided_nodes import node_refusals_of_job
+from ganger.domain.state.gpu.demand_classes import DemandClass, Head
+from ganger.domain.state.gpu.entity_lines import TIMESTAMP, EntityQueue
 from ganger.domain.state.state import State
 
 IsExcluded: TypeAlias = Callable[[Entity, DemandClass], bool]
@@ -71,24 +72,24 @@ class HoldContenders:
         self._with_kept_room = with_kept_room
         self._unlisted: list[DemandClass] = []
         self._firsts: dict[MinimumDemand, list[str]] = {}
-        queue, names = state.queue, list(state.gpu.holds)
-        names += (name for _, name in queue.refused.lines.get(None, ()))
-        for each in queue.classes.by_rounded.values():
+        backlog, names = state.gpu.backlog, list(state.gpu.holds)
+        names += (name for _, name in backlog.refused.lines.get(None, ()))
+        for each in backlog.classes.by_rounded.values():
             if len(each.lines) > len(each.heads) and not state.gpu_claims.pods:
                 self._unlisted.append(each)
             else:
                 for demand in each.lines:
                     names += self._contenders_with_demand(each, demand)
         for name in chain(sorted(with_kept_room), state.gpu.ahead):  # as heads, they would hide their buckets
-            its_class, its_demand = queue.classes.class_of(name), queue.refused.demand_of(name)
+            its_class, its_demand = backlog.classes.class_of(name), backlog.refused.demand_of(name)
             if its_class and its_demand and its_demand not in self._firsts:
                 self._firsts[its_demand] = self._contenders_with_demand(its_class, its_demand)
                 names += self._firsts[its_demand]
         for name in state.gpu.setbacks.holds:
-            of_class, demand_of_paused = queue.classes.class_of(name), queue.refused.demand_of(name)
+            of_class, demand_of_paused = backlog.classes.class_of(name), backlog.refused.demand_of(name)
             if of_class and demand_of_paused and self._is_contender(of_class, name, demand_of_paused):
                 names.append(name)
-        self._listed = {name: queue.entities[name] for name in names}
+        self._listed = {name: state.queue.entities[name] for name in names}
 
     def gangs_eligible_to_hold(self, is_excluded: IsExcluded) -> Iterator[Entity]:
         """Yield the gangs that may hold nodes now, in hold order. `is_excluded` cannot drop a holder."""
@@ -101,8 +102,9 @@ class HoldContenders:
             for each in self._unlisted
             for heads in each.heads.values()
         ]
+        classes = state.gpu.backlog.classes
         for entity in merge(listed, *unlisted, key=turn) if unlisted else listed:
-            of_class = None if entity.name in state.gpu.holds else state.queue.classes.class_of(entity.name)
+            of_class = None if entity.name in state.gpu.holds else classes.class_of(entity.name)
             if of_class is None or not is_excluded(entity, of_class):
                 yield entity
 
@@ -148,7 +150,7 @@ class HoldContenders:
 
     def _contenders_with_demand(self, of_class: DemandClass, demand: MinimumDemand) -> list[str]:
         state, entities = self._state, self._state.queue.entities
-        bucket = state.queue.refused.lines[demand]
+        bucket = state.gpu.backlog.refused.lines[demand]
         if state.gpu_claims.pods:
             firsts: dict[Hashable, str] = {}
             for _, name in bucket:

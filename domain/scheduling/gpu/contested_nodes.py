@@ -43,14 +43,14 @@ def _pools_awaited_by_namespaces(state: State) -> Iterator[tuple[str, PodShape]]
     Of a namespace's jobs that were not tried yet, only the first counts.
     """
     named, claims = state.gpu_claims.named, bool(state.gpu_claims.pods)
-    queue = state.queue
+    queue, backlog = state.queue, state.gpu.backlog
     shapes = [
         (part.namespace, shape)
-        for rounded, each in queue.classes.by_rounded.items()
+        for rounded, each in backlog.classes.by_rounded.items()
         for shape, _ in rounded.counts
         for part in each.heads
     ]
-    for namespace, line in queue.without_demand.lines.items():
+    for namespace, line in backlog.without_demand.lines.items():
         first = queue.entities[line[0][1]]
         shapes += {(namespace, pod.spec.shape) for pod in state.pending_pods_of(first)}
     for namespace, shape in shapes:

@@ -31,8 +31,8 @@ from ganger.domain.nodes.plugins.claims.claim_cycle import PodRefused
 from ganger.domain.nodes.plugins.claims.dynamic_resources import DeviceCycle, DynamicResources
 from ganger.domain.nodes.topology_counts import relevant_topology_counts
 from ganger.domain.objects import PREEMPT_LOWER, Group, Pod
+from ganger.domain.queue.minimum_demand import MinimumDemand
 from ganger.domain.queue.queue import Entity
-from ganger.domain.queue.refused_entities import MinimumDemand
 from ganger.domain.scheduling.gang import Member
 from ganger.domain.scheduling.gpu import avoided_nodes
 from ganger.domain.scheduling.gpu.contested_nodes import nodes_fitting_if_empty

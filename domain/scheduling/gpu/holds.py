@@ -50,7 +50,6 @@ from ganger.domain.kube.policy import MILLION
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.objects import Pod
-from ganger.domain.queue.demand_classes import DemandClass
 from ganger.domain.queue.queue import Entity, LastOutcome
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gpu.contenders import (
@@ -81,6 +80,7 @@ from ganger.domain.scheduling.gpu.reservation import NodeReservation, Reservatio
 from ganger.domain.scheduling.policy import Attempt
 from ganger.domain.scheduling.victims import priority_as_victim
 from ganger.domain.state.deadlines import latest_deadline
+from ganger.domain.state.gpu.demand_classes import DemandClass
 from ganger.domain.state.gpu.job_records import is_in_return_window
 from ganger.domain.state.gpu.pauses import exponential_backoff
 from ganger.domain.state.gpu.policy_state import HeldNodes
@@ -168,7 +168,7 @@ def next_hold_decision(state: State, now: int, attempt: Attempt) -> Decision | N
 
     The gang is tried first, so the decision may start it instead.
     """
-    if not (state.queue.refused.lines or state.gpu.holds):
+    if not (state.gpu.backlog.has_refused or state.gpu.holds):
         return None
     review = _hold_review_valid_at(state, now)
     for name, choice in review.hold_changes():
@@ -212,8 +212,8 @@ def explain_no_hold(state: State, entity: Entity, now: int, like: Entity | None 
         return NoHold(NoHoldReason.PASSED if is_paused else NoHoldReason.TOO_YOUNG, begin)
     outcome = review.hold_or_reason_for(entity, like or entity)
     if isinstance(outcome, HoldChoice):  # the pause of an equal gang before it is its pause, too
-        demand = state.queue.refused.demand_of(entity.name)
-        pause = demand and state.gpu.setbacks.holds.get(state.queue.refused.lines[demand][0][1])
+        demand = state.gpu.backlog.refused.demand_of(entity.name)
+        pause = demand and state.gpu.setbacks.holds.get(state.gpu.backlog.refused.lines[demand][0][1])
         return NoHold(NoHoldReason.PASSED, pause.until_us) if pause and now < pause.until_us else None
     if outcome.reason is NoHoldReason.NEVER_FITS and review.kept_capacity_closed_to(entity):
         return NoHold(NoHoldReason.KEPT_CAPACITY)

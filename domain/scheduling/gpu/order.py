@@ -18,11 +18,11 @@ from operator import itemgetter
 from typing import NamedTuple, TypeAlias
 
 from ganger.domain.kube.policy import FAIR
-from ganger.domain.queue.queue import Entity
-from ganger.domain.queue.refused_entities import NAMESPACE, TIMESTAMP, SortKey
+from ganger.domain.queue.queue import Entity, SortKey
 from ganger.domain.scheduling.gpu.contested_nodes import gpus_on_contested_nodes
 from ganger.domain.scheduling.gpu.reservation import ReservationPurpose
 from ganger.domain.scheduling.gpu.reservations import active_reservations
+from ganger.domain.state.gpu.entity_lines import NAMESPACE, TIMESTAMP
 from ganger.domain.state.state import State
 
 _EXPECTED, _SHORT, _HOLDS, _UNRESERVED = range(4)
@@ -48,7 +48,7 @@ class GpuSortKey(NamedTuple):
 def namespaces_compete(state: State) -> bool:
     """Whether the order is `fair`, and entities of several namespaces wait."""
     is_fair = state.policy is not None and state.policy.order == FAIR
-    return is_fair and len(state.queue.ungated.lines) > 1
+    return is_fair and len(state.gpu.backlog.ungated.lines) > 1
 
 
 class GpuOrder:
@@ -113,7 +113,7 @@ class GpuOrder:
         if (ages := self._ages.get((namespace, rank))) is None:
             # Entities of one rank are sorted by age, so only the last of each earlier rank counts.
             ages = self._ages[namespace, rank] = []
-            line = self._state.queue.ungated.lines.get(namespace, [])
+            line = self._state.gpu.backlog.ungated.lines.get(namespace, [])
             end = bisect_left(line, (rank,))
             while end and (last := line[end - 1][0])[:2] == rank[:2]:
                 ages.append(_age_key(last))

@@ -61,7 +61,7 @@ class GpuRules(Policy):
 
     def next_decision_time(self, now: int, attempt: Attempt) -> int | None:
         due = self.state.queue.next_due_time()
-        if not self.state.queue.refused.lines or (due is not None and due <= now):
+        if not self.state.gpu.backlog.has_refused or (due is not None and due <= now):
             return due
         if now not in self._cached_time_without_decision() and self.next_decision(now, attempt) is not None:
             return 0

@@ -37,7 +37,7 @@ def next_decision(
     queue = state.queue
     due = queue.next_entity_to_try(now)
     # 1. If nothing is refused or reserved, and no namespaces compete, the head of the queue is next.
-    if not (queue.refused.lines or active_reservations(state, now) or namespaces_compete(state)):
+    if not (state.gpu.backlog.has_refused or active_reservations(state, now) or namespaces_compete(state)):
         return None if due is None else attempt(due)
     refused_again: set[Hashable] = state.cached(next_decision, _cluster_change_cache_key(state, now), set)
     # 2. Go through the entities that may fit, in their order.

@@ -180,7 +180,7 @@ def _drop_ended_holds(state: State, after: ev.Payload, at: int) -> None:
         if entity is None or entity.gate is not None or entity.verdict is not LastOutcome.REJECTED:
             del part.holds[name]
             if entity and isinstance(after, ev.GroupAttempted) and part.policy and part.policy.order == FAIR:
-                waiting = state.queue.ungated.lines
+                waiting = state.gpu.backlog.ungated.lines
                 part.turns = {each: ended for each, ended in part.turns.items() if each in waiting}
                 part.turns[entity.namespace] = at
 

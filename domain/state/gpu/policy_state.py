@@ -10,6 +10,7 @@ from ganger.domain.events import HeldRoom
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
 from ganger.domain.objects import Pod, Vacancies, Vacancy
+from ganger.domain.state.gpu.backlog import Backlog
 
 _CACHES = 12
 
@@ -91,6 +92,9 @@ class GpuPolicyState:
         """By the name of each gated entity that has nominated nodes: since when it has been gated."""
         self.short_by_binding: dict[str, int | None] = {}
         """By the subject of a gang: when a failed binding left it short; None if it was short before."""
+        # Derived from the queue:
+        self.backlog = Backlog()
+        """Empty under another policy."""
         # Derived from the Pods:
         self.in_use: dict[str, int] = {}
         """The GPUs of the Pods on nodes, by namespace."""
@@ -100,12 +104,23 @@ class GpuPolicyState:
         """The index behind `services.bound_and_pending_replicas`, which makes it when it is first needed."""
         self._residents: PodsByNode | None = None
 
+    def set_policy(self, policy: GpuPolicy | None) -> None:
+        self.policy = policy
+        if policy is None:
+            self.backlog = Backlog()  # the queue stops updating it
+
+    @property
+    def queue_index(self) -> Backlog | None:
+        """The index that the queue must keep up to date; None if the policy does not decide here."""
+        return None if self.policy is None else self.backlog
+
     def copy(self) -> "GpuPolicyState":
         other = copy(self)
         for name, value in vars(self).items():
             if isinstance(value, dict):
                 setattr(other, name, value.copy())
-        other.setbacks, other.replicas, other._residents = self.setbacks.copy(), None, None
+        other.setbacks, other.backlog = self.setbacks.copy(), self.backlog.copy()
+        other.replicas = other._residents = None
         return other
 
     def pods_by_node(self, pods: Iterable[Pod]) -> PodsByNode:

@@ -11,8 +11,8 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.objects import Pod
+from ganger.domain.queue.minimum_demand import MinimumDemand
 from ganger.domain.queue.queue import Entity
-from ganger.domain.queue.refused_entities import MinimumDemand
 from ganger.interpreting.describing.contention import entity_wait_start_time
 from ganger.interpreting.describing.queue_listing import queue_sort_key
 from ganger.interpreting.findings.codes import Code

@@ -22,8 +22,8 @@ from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.wording import by_count
 from ganger.domain.objects import Pod
+from ganger.domain.queue.minimum_demand import MinimumDemand
 from ganger.domain.queue.queue import Entity
-from ganger.domain.queue.refused_entities import MinimumDemand
 from ganger.domain.scheduling.capacity_bound import CapacityBound
 from ganger.domain.state.asks import demand_of
 from ganger.domain.state.gpu.job_records import is_in_return_window

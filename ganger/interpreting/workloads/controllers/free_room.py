@@ -11,7 +11,7 @@ from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.node_columns import AmountArray
 from ganger.domain.nodes.pods_that_fit import count_pods_that_fit_per_node
 from ganger.domain.objects import Pod
-from ganger.domain.queue.refused_entities import MinimumDemand
+from ganger.domain.queue.minimum_demand import MinimumDemand
 from ganger.domain.state.state import State
 
 

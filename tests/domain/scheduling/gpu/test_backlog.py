@@ -106,7 +106,7 @@ class AllContenders:
         queue, lines = state.queue, {}
         self.state, self.now, names = state, now, set(state.gpu.holds)
         for entity in sorted(queue.entities.values(), key=Entity.sort_key):
-            demand = queue.refused.demand_of(entity.name)
+            demand = state.gpu.backlog.refused.demand_of(entity.name)
             if demand is not None and entity.name not in with_kept_room:
                 lines.setdefault(demand, {}).setdefault(entity.namespace, entity)
             elif entity.rejected and entity.gate is None:

@@ -21,7 +21,9 @@ from msgspec.structs import replace
 from ganger.domain.caches import bounded_cache
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import CPU, EPHEMERAL_STORAGE, MEMORY, to_int64_or_text
-from ganger.domain.queue.refused_entities import NAMESPACE, EntityQueue, MinimumDemand, SortKey
+from ganger.domain.queue.minimum_demand import MinimumDemand
+from ganger.domain.queue.queue import SortKey
+from ganger.domain.state.gpu.entity_lines import NAMESPACE, EntityQueue
 
 _ROUNDED: Final = (CPU, MEMORY, EPHEMERAL_STORAGE)
 

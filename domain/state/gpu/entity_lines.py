@@ -1,39 +1,16 @@
-"""The queue's indexes for the policy `gpu`: refused entities by what they need, waiting ones by namespace.
-
-No queueing hint wakes a refused entity. Instead, the cycle checks once for each distinct demand whether the
-free capacity could meet it (`scheduling/gpu/retry`). So a thousand entities with the same demand cost as much
-as one.
-"""
+"""Lines of waiting entities in the order of the queue, by demand or by namespace. `backlog` fills them."""
 
 from bisect import bisect_left, insort
-from typing import Final, Generic, NamedTuple, Self, TypeAlias, TypeVar
+from typing import Final, Generic, Self, TypeAlias, TypeVar
 
-from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.queue.minimum_demand import MinimumDemand
+from ganger.domain.queue.queue import SortKey
 
-SortKey: TypeAlias = tuple[int, bool, int, int, int, str, str, str]
-"""The order of the queue, as `Entity.sort_key` gives it."""
 TIMESTAMP: Final = 3
 NAMESPACE: Final = 5
 """Indexes in a SortKey."""
 EntityQueue: TypeAlias = list[tuple[SortKey, str]]
 """Names of entities, in the order in which they are tried."""
-
-
-class MinimumDemand(NamedTuple):
-    """The minimum that a job needs to start: how many of its pending Pods must get nodes.
-
-    `counts` gives the number of pending Pods of each shape. With a `topology_key`, all nodes must be in one
-    topology domain. `is_admitted` separates the jobs that Kueue has admitted, since they may reserve nodes
-    before older jobs do.
-    """
-
-    counts: tuple[tuple[PodShape, int], ...]
-    needed: int
-    priority: int
-    scheduler: str
-    topology_key: str | None = None
-    is_admitted: bool = False
-
 
 _Line = TypeVar("_Line")
 
