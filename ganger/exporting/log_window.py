@@ -38,7 +38,7 @@ from ganger.domain.events.envelope import Envelope, decode_line
 from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import KINDS
 from ganger.domain.objects import Group, Pod
-from ganger.domain.state.snapshots.codec import FORMAT, encode_state
+from ganger.domain.state.snapshots.codec import encode_state, format_of
 from ganger.domain.state.state import State
 from ganger.explaining.explain import last_attempt_position
 from ganger.history.history import BOUND_EVENT_TYPES, NODE_ASSIGNMENT_TYPES, decode_attempt, newest_event_of
@@ -82,7 +82,7 @@ def build_start_with_older_events(cluster: Cluster, position: int) -> LogStartWi
 def build_window_start(state: State, chain_hash: bytes) -> LogStart:
     """Build the start record of a log excerpt from its initial State and the last event's hash."""
     line = StateLine(
-        at=state.at, format=FORMAT, position=state.position, state=encode_state(state)
+        at=state.at, format=format_of(state), position=state.position, state=encode_state(state)
     ).canonical_line
     return LogStart(LogHead(state.position, chain_hash, state.at), line)
 

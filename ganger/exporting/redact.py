@@ -21,7 +21,7 @@ from ganger.domain.events.hash_chain import chained_hash
 from ganger.domain.events.upcasters import EVENT_READER, encode_event_for_append
 from ganger.domain.reducer import fold
 from ganger.domain.scheduler_version import has_earlier_rules, is_replayed_by_default
-from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
+from ganger.domain.state.snapshots.codec import decode_state, encode_state, format_of
 from ganger.domain.state.state import State
 from ganger.interpreting.observing.read_redactor import ReadRedactor
 from ganger.interpreting.redaction.claims import (
@@ -287,6 +287,9 @@ class _RedactedLog:
 
     def _build_start_with_older_events(self) -> LogStartWithEvents:
         state = StateLine(
-            at=self._state.at, format=FORMAT, position=self._after, state=encode_state(self._state)
+            at=self._state.at,
+            format=format_of(self._state),
+            position=self._after,
+            state=encode_state(self._state),
         )
         return LogStartWithEvents(self.head, state.canonical_line, list(self._carried))

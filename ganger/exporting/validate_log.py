@@ -43,7 +43,7 @@ from ganger.domain.kube.kinds import KINDS
 from ganger.domain.kube.times import LATEST
 from ganger.domain.objects import PodStage
 from ganger.domain.reducer import fold
-from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
+from ganger.domain.state.snapshots.codec import decode_state, encode_state, format_of
 from ganger.domain.state.state import State
 from ganger.explaining.explain import explain
 from ganger.explaining.recorded_attempt import RecordedAttempt
@@ -116,7 +116,7 @@ def _decode_start_state(start: LogStart) -> State:
     try:
         state = decode_state(body)
         # An older format can be read, but not written.
-        whole = start.state.format != FORMAT or encode_state(state) == body
+        whole = start.state.format != format_of(state) or encode_state(state) == body
         waiting = {
             state.entity_name(pod) for pod in state.pods.values() if state.stage_of(pod) is PodStage.PENDING
         }

@@ -25,21 +25,26 @@ from ganger.domain.state.snapshots.columns import GroupColumns, PodColumns, Spec
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SpecCache
 
-FORMAT = 21
-"""The version of the encoded form."""
+FORMAT = 22
+"""The newest version of the encoded form."""
 
-SNAPSHOT_FORMAT = FORMAT + 3
+_PLAIN_FORMAT = 21
+"""The version of a State that needs nothing of `FORMAT`. 0.8.0 can read a log that begins with such a State,
+so a prune does not take away the way back to that release."""
+
+SNAPSHOT_FORMAT = FORMAT + 2
 """The version of a store's snapshots; others are not used. Those up to 21 were folded without a check of the
 events' hashes, those of 22 lack the Workloads of groups, and those of 23 lack the gated preemptors and why
-gangs are short. A higher FORMAT would rule them out too, but earlier releases could then not read a
-pruned log."""
+gangs are short."""
 
 LAYOUT_DIGEST = "8b3d4ed8fc34c1b7"
 """A digest of the fields and types of all structs in this FORMAT. A test fails if one of them changes."""
 
-READABLE_FORMATS = (7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, FORMAT)
-"""The versions in which a window of a log may begin. In version 20, a source has no `scope`.
+READABLE_FORMATS = (7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, FORMAT)
+"""The versions in which a window of a log may begin.
 
+Version 21 has no gated preemptors, and does not say why gangs are short.
+In version 20, a source also has no `scope`.
 Version 19 also has no `operator_job` of Pods.
 Version 18 also has no `gpuResources` of a recorder.
 Version 17 also has no records of jobs, and names the owner of a vacancy without its kind.
@@ -97,7 +102,7 @@ class _EncodedStateWithWorkloads(_EncodedState, kw_only=True):
 
 
 class _EncodedStateWithGangTimes(_EncodedStateWithWorkloads, kw_only=True):
-    """Adds two last elements that 0.8.0 skips, in the same way."""
+    """Adds the two last elements of version 22."""
 
     gated_preemptors: dict[str, int] = {}
     short_by_binding: dict[str, int | None] = {}
@@ -105,6 +110,13 @@ class _EncodedStateWithGangTimes(_EncodedStateWithWorkloads, kw_only=True):
 
 _encode = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder(_EncodedStateWithGangTimes).decode
+
+
+def format_of(state: State) -> int:
+    """The version in which `state` is encoded: the oldest that can hold it."""
+    if state.gpu.gated_preemptors or state.gpu.short_by_binding:
+        return FORMAT
+    return _PLAIN_FORMAT
 
 
 def encode_state(state: State) -> bytes:
@@ -132,7 +144,7 @@ def copy_state(state: State) -> State:
 
 def _to_encoded_state(state: State) -> _EncodedState:
     image = _EncodedState(
-        format=FORMAT,
+        format=format_of(state),
         position=state.position,
         at=state.at,
         config=state.config,

@@ -51,6 +51,7 @@ def write_later_release(folder: Path, *, migration: str, schema_needs: Release) 
         ("domain/events/__init__.py", "class Event(", f"VERSIONS['NodeAdded'] = {NODE_ADDED}\nclass Event("),
         ("domain/events/upcasters.py", "Upcaster] = {", "Upcaster] = {" + upcaster),
         ("domain/state/snapshots/codec.py", f"FORMAT = {FORMAT}", f"FORMAT = {FORMAT + 1}"),
+        ("domain/state/snapshots/codec.py", "return _PLAIN_FORMAT", "return FORMAT"),
         ("domain/state/snapshots/codec.py", ", FORMAT)", f", {FORMAT}, FORMAT)"),
         ("store/schema_revision.py", f'"{REVISION}"', f'"{LATER_REVISION}"'),
         ("store/releases.py", "THIS_RELEASE: ", releases + "THIS_RELEASE: "),
@@ -62,17 +63,17 @@ def write_later_release(folder: Path, *, migration: str, schema_needs: Release) 
 
 @contextmanager
 def commands_of(folder: Path) -> Iterator[Callable[..., Result]]:
-    """Yield a function that runs a command of the copy in `folder`, which must succeed."""
+    """Yield a function that runs a command of the copy in `folder`, which must exit with `code`."""
     command = [sys.executable, "-c", _RUN_COMMANDS]
     with subprocess.Popen(
         command, cwd=folder, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
     ) as process:
 
-        def run(store: object, *words: object) -> Result:
+        def run(store: object, *words: object, code: int = 0) -> Result:
             assert process.stdout is not None
             print(json.dumps(["--store", store, *words], default=str), file=process.stdin, flush=True)
             result = Result(*json.loads(process.stdout.readline()))
-            assert result.code == 0, result
+            assert result.code == code, result
             return result
 
         yield run
