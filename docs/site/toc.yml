@@ -56,7 +56,6 @@ subtrees:
     entries:
       - file: docs/internals/README
         entries:
-          - file: docs/internals/searches
           - file: docs/internals/benchmarks
           - file: docs/internals/source-map
           - file: docs/decisions/README
