@@ -20,7 +20,9 @@ from ganger.store.change_feed import HEADS_SQL, ChangeFeed, Positions
 from ganger.store.clock_skew import ClockSkew
 from ganger.store.databases.backend import Backend
 from ganger.store.databases.lock_waits import run_when_unlocked
-from ganger.store.databases.sqlite import SQLite, is_write_protected, use_write_ahead_log
+from ganger.store.databases.sqlite.backend import SQLite
+from ganger.store.databases.sqlite.unwritable_file import is_write_protected
+from ganger.store.databases.sqlite.write_ahead_log import use_write_ahead_log
 from ganger.store.disks import is_disk_full, unsafe_file_system_of
 from ganger.store.errors import (
     NotAStore,

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from threading import Event, Thread
 from typing import Final, NamedTuple
 
-from ganger.store.databases.sqlite import SQLite
+from ganger.store.databases.sqlite.backend import SQLite
 from ganger.store.engine import Store
 from ganger.store.errors import StoreError
 from ganger.store.location import sqlite_path

@@ -24,7 +24,7 @@ from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.one_event import DescribedEvent, describe_event
 from ganger.history.recent_versions import is_dump
 from ganger.interpreting.describing.change_words import field_name, format_whole_value
-from ganger.interpreting.describing.figures import format_subject
+from ganger.interpreting.describing.figures.references import format_subject
 from ganger.interpreting.findings.finding import Outlook
 from ganger.quota.tree import has_queues
 from ganger.store.chain import StoredEvent

@@ -9,7 +9,7 @@ from ganger.domain.objects import Group
 from ganger.domain.state.state import State
 from ganger.explaining.question import Question, count_ended_pods_by_group, group_verdict
 from ganger.history.group_endings import state_from_life
-from ganger.interpreting.describing.figures import VerdictKind
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.interpreting.workloads.lives.ending import LifeState
 from ganger.interpreting.workloads.read_kinds.gang_queues import VOLCANO_POD_GROUP
 from ganger.interpreting.workloads.read_kinds.objects import find_manifest

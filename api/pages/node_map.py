@@ -12,7 +12,7 @@ from ganger.explaining.map_of_nodes import build_node_map
 from ganger.explaining.map_parts import MappedDomain, MappedNode, NodeFit, NodeMap
 from ganger.explaining.topology_domains import domain_noun
 from ganger.history.group_origins import GroupOrigins
-from ganger.interpreting.describing.figures import LogMoment, ObjectRef
+from ganger.interpreting.describing.figures.references import LogMoment, ObjectRef
 from ganger.why.answer.explanation import Explanation
 from ganger.why.case.case import Case
 from ganger.why.doors.pages import plan_job_with_all_pods

@@ -73,7 +73,8 @@ from ganger.history.job_progress import PodSetProgress, count_pods_by_last_phase
 from ganger.history.lookup.find import with_date_of_cut
 from ganger.history.lookup.named_jobs import JobFinder
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
-from ganger.interpreting.describing.figures import VerdictKind, format_subject
+from ganger.interpreting.describing.figures.references import format_subject
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.questions.history_question import HistoryQuestion, read_entry_page
 from ganger.questions.named_objects import Purpose
 from ganger.store.catalog import stream_names

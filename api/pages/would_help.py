@@ -23,7 +23,7 @@ from ganger.domain.kube.readable_amounts import format_amount
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.kube.wording import count_noun, first_few
 from ganger.history.timeline import ResourceInTime
-from ganger.interpreting.describing.figures import format_subject
+from ganger.interpreting.describing.figures.references import format_subject
 from ganger.interpreting.findings.finding import Fix
 from ganger.interpreting.findings.stops import PREEMPTIONS
 from ganger.tables.object_output import format_json_or_yaml

@@ -12,7 +12,7 @@ from ganger.domain.kube.kinds import VOLUME_KINDS
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.interpreting.describing.figures import CauseKind
+from ganger.interpreting.describing.figures.causes import CauseKind
 from ganger.interpreting.workloads.read_kinds.published_policy import published_policy
 from ganger.interpreting.workloads.read_scope import lacks_other_namespaces
 from ganger.worker.cluster import Cluster

@@ -26,7 +26,7 @@ from ganger.domain.nodes.plugins.registry import NODE_FILTERS
 from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import never_read_kinds
-from ganger.interpreting.describing.figures import CauseKind
+from ganger.interpreting.describing.figures.causes import CauseKind
 from ganger.interpreting.describing.rejection_reasons import (
     REASONS_PREFIX,
     parse_reason_counts,

@@ -6,7 +6,7 @@ from typing import Final
 import msgspec
 
 from ganger.domain.answers import JsonFields
-from ganger.interpreting.describing.figures import LogMoment
+from ganger.interpreting.describing.figures.references import LogMoment
 from ganger.why.answer.explanation import BlamedChange, HelpfulChange
 
 

@@ -38,7 +38,7 @@ from ganger.domain.kube.phrase import Audience, Ref, always_visible
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.history.recent_versions import WEEK_US
 from ganger.history.times.moments import Moment, log_start_time
-from ganger.interpreting.describing.figures import LogMoment
+from ganger.interpreting.describing.figures.references import LogMoment
 from ganger.interpreting.findings.changes import Action, Change, Operation
 from ganger.interpreting.findings.headline import main_detail_of
 from ganger.report.projection import ProjectionStopped, build_projection, estimate_projection_cost

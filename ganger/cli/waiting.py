@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from ganger.cli.source.backends import open_question_backend
 from ganger.domain.errors import GangerError
-from ganger.interpreting.describing.figures import VerdictKind
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Outlook
 from ganger.questions.errors import CannotDo

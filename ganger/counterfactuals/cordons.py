@@ -28,7 +28,7 @@ from ganger.domain.nodes.plugins.taint_toleration import TaintToleration
 from ganger.domain.objects import Pod
 from ganger.explaining.misfits.closed_nodes import closed_domains_for_group
 from ganger.explaining.misfits.nearly_suitable import NearNode, NodeSuitability
-from ganger.interpreting.describing.figures import CauseKind
+from ganger.interpreting.describing.figures.causes import CauseKind
 from ganger.interpreting.findings.edits import ChangeObject, Manifest
 from ganger.interpreting.findings.finding import Fix, Remedy
 

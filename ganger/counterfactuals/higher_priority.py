@@ -12,7 +12,7 @@ from ganger.counterfactuals.trials import Prover
 from ganger.domain.kube.phrase import ForExisting
 from ganger.domain.objects import PREEMPT_LOWER
 from ganger.domain.state.labelled_manifests import is_derived_from_labels
-from ganger.interpreting.describing.figures import format_subject
+from ganger.interpreting.describing.figures.references import format_subject
 from ganger.interpreting.findings.edits import Manifest, PutObject
 from ganger.interpreting.findings.finding import Fix, Remedy
 

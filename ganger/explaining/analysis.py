@@ -9,26 +9,15 @@ from typing import NamedTuple
 import msgspec
 
 from ganger.domain.kube.phrase import Audience, Phrase, Ref, join_phrases, phrase
-from ganger.interpreting.describing.figures import (
-    Attempt,
-    Capacity,
-    Cause,
-    CauseKind,
-    Eviction,
-    Gate,
-    LogMoment,
-    NodeOverview,
-    ObjectRef,
-    OnNode,
-    Placement,
-    PodPlacement,
-    Preemption,
-    QueuePlace,
-    Quorum,
-    Shape,
-    TreeNode,
-    VerdictKind,
-)
+from ganger.interpreting.describing.figures.attempts import Attempt, Placement, Shape
+from ganger.interpreting.describing.figures.causes import Cause, CauseKind, Gate
+from ganger.interpreting.describing.figures.groups import Quorum, TreeNode
+from ganger.interpreting.describing.figures.node_overview import NodeOverview
+from ganger.interpreting.describing.figures.node_use import Capacity, OnNode, PodPlacement
+from ganger.interpreting.describing.figures.preemption import Eviction, Preemption
+from ganger.interpreting.describing.figures.references import LogMoment, ObjectRef
+from ganger.interpreting.describing.figures.rivals import QueuePlace
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 
 
 class RootCause(msgspec.Struct, frozen=True, kw_only=True):

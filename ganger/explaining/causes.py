@@ -34,13 +34,13 @@ from ganger.explaining.topology_domains import (
     domain_noun,
     summarize_domains,
 )
-from ganger.interpreting.describing.figures import CauseKind
+from ganger.interpreting.describing.figures.causes import CauseKind
 from ganger.interpreting.describing.next_try import (
     describe_min_count_shortfall,
     describe_minimum_and_count,
     describe_uncounted_pods,
 )
-from ganger.interpreting.findings.shortage_words import describe_pinned_domain
+from ganger.interpreting.findings.shortage_words.topology_details import describe_pinned_domain
 
 _CLAIM_CAUSES = (CauseKind.VOLUMES, CauseKind.RESOURCE_CLAIMS)
 

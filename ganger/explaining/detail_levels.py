@@ -43,18 +43,16 @@ from ganger.explaining.repeated_attempt import (
     only_extra_members_refused,
     siblings_lean_could_help,
 )
-from ganger.interpreting.describing.figures import (
+from ganger.interpreting.describing.figures.node_overview import (
     AlikeNodes,
-    EvictedUnit,
     FreeRange,
     NodeOverview,
     NodeVerdict,
-    Preemption,
-    PreemptionCandidate,
     Ruling,
     ScoredNode,
-    VerdictKind,
 )
+from ganger.interpreting.describing.figures.preemption import EvictedUnit, Preemption, PreemptionCandidate
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.interpreting.describing.tried_pods import TriedPod
 
 

@@ -21,7 +21,9 @@ from ganger.explaining.misfits.volumes import describe_claim_binding
 from ganger.explaining.pods import explain_pod
 from ganger.explaining.question import Binding, Evicted, Question, build_object_ref
 from ganger.explaining.recorded_attempt import RecordedAttempt, summarize_attempt
-from ganger.interpreting.describing.figures import Capacity, LogMoment, ObjectRef, OnNode, VerdictKind
+from ganger.interpreting.describing.figures.node_use import Capacity, OnNode
+from ganger.interpreting.describing.figures.references import LogMoment, ObjectRef
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 
 
 def last_attempt_position(state: State, kind: str, key: str) -> int | None:

@@ -32,7 +32,7 @@ from ganger.explaining.recorded_attempt import (
 )
 from ganger.explaining.trees import with_group_tree_and_cause
 from ganger.interpreting.describing.event_summaries import fitted_and_untried_pods
-from ganger.interpreting.describing.figures import OnNode
+from ganger.interpreting.describing.figures.node_use import OnNode
 from ganger.interpreting.describing.next_try import describe_next_attempt
 
 

@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, Protocol
 
 from msgspec import UNSET
 
@@ -26,11 +26,23 @@ from ganger.domain.state.state import State
 from ganger.explaining.map_parts import MappedDomain, MappedNode, NodeFit, NodeMap
 from ganger.explaining.topology_domains import domain_noun
 from ganger.interpreting.describing.avoided_nodes import IS_AVOIDED, avoided_nodes
-from ganger.interpreting.describing.figures import Explained
+from ganger.interpreting.describing.figures.causes import Cause
+from ganger.interpreting.describing.figures.references import LogMoment, ObjectRef
 
 _KINDS_OF_DOMAINS: Final = ("rack", "zone")
 """Without a topology constraint, nodes are grouped by a label with one of these names, with any prefix."""
 _RANKS: Final = {finding: rank for rank, finding in enumerate(NodeFit)}
+
+
+class Explained(Protocol):
+    """The fields of an explanation that the node map needs: the object, the time, and why it waits."""
+
+    @property
+    def object(self) -> ObjectRef: ...
+    @property
+    def at(self) -> LogMoment: ...
+    @property
+    def cause(self) -> Cause | None: ...
 
 
 class NeededPods(NamedTuple):

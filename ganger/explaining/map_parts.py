@@ -4,7 +4,8 @@ import enum
 
 from msgspec import UNSET, UnsetType
 
-from ganger.interpreting.describing.figures import ExplanationPart, LogMoment, ObjectRef
+from ganger.interpreting.describing.figures.base import ExplanationPart
+from ganger.interpreting.describing.figures.references import LogMoment, ObjectRef
 
 
 class NodeFit(enum.StrEnum):

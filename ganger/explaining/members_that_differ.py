@@ -20,7 +20,7 @@ from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.state import State
 from ganger.explaining.analysis import RootCause
 from ganger.explaining.topology_domains import domain_noun
-from ganger.interpreting.describing.figures import CauseKind
+from ganger.interpreting.describing.figures.causes import CauseKind
 
 
 def cause_of_broken_tree_rule(state: State, entity: Entity, broken: TreeRule) -> RootCause | None:

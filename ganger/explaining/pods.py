@@ -25,7 +25,8 @@ from ganger.explaining.recorded_attempt import (
 )
 from ganger.explaining.trees import with_group_tree_and_cause
 from ganger.interpreting.describing.event_summaries import describe_member_outcome
-from ganger.interpreting.describing.figures import OnNode, VerdictKind
+from ganger.interpreting.describing.figures.node_use import OnNode
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.interpreting.describing.next_try import describe_next_attempt
 
 _REJECTED = (VerdictKind.UNSCHEDULABLE, VerdictKind.WAITING_ON_PREEMPTION)

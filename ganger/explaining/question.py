@@ -24,7 +24,11 @@ from ganger.explaining.recorded_attempt import (
     summarize_preemption,
 )
 from ganger.explaining.topology_domains import count_pods_in_best_domain
-from ganger.interpreting.describing.figures import Eviction, Gate, LogMoment, ObjectRef, Quorum, VerdictKind
+from ganger.interpreting.describing.figures.causes import Gate
+from ganger.interpreting.describing.figures.groups import Quorum
+from ganger.interpreting.describing.figures.preemption import Eviction
+from ganger.interpreting.describing.figures.references import LogMoment, ObjectRef
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.interpreting.describing.next_try import (
     describe_awaited_victims,
     describe_min_count_shortfall,

@@ -16,7 +16,8 @@ from ganger.explaining.analysis import RefusedShape
 from ganger.explaining.misfits.nearly_suitable import FreeAmounts, NodeSuitability, suitability_for_shape
 from ganger.explaining.misfits.obstacles import describe_obstacles
 from ganger.explaining.topology_domains import last_tried_domain_label
-from ganger.interpreting.describing.figures import Attempt, Figures, Preemption, Reason, Shape
+from ganger.interpreting.describing.figures.attempts import Attempt, Figures, Reason, Shape
+from ganger.interpreting.describing.figures.preemption import Preemption
 
 REFUSED_STATUSES = ("Unschedulable", "Error")
 

@@ -22,7 +22,8 @@ from ganger.domain.scheduling.tree_fit import fit_tree, try_to_fit_tree
 from ganger.domain.state.state import State
 from ganger.explaining.analysis import Analysis
 from ganger.explaining.recorded_attempt import RecordedAttempt
-from ganger.interpreting.describing.figures import TreeNode, VerdictKind
+from ganger.interpreting.describing.figures.groups import TreeNode
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.interpreting.describing.tried_pods import TriedPod, replay_placed_pods, replay_refused_tree
 
 _REFUSED = (VerdictKind.UNSCHEDULABLE, VerdictKind.WAITING_ON_PREEMPTION, VerdictKind.PARTLY_SCHEDULED)

@@ -10,7 +10,7 @@ from ganger.domain.kube.wording import plural
 from ganger.domain.nodes.plugins.registry import NODE_FILTERS
 from ganger.domain.objects import POD_GROUP
 from ganger.domain.state.state import State
-from ganger.interpreting.describing.figures import Placement
+from ganger.interpreting.describing.figures.attempts import Placement
 
 _MAX_REASONS = 3
 

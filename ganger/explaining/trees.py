@@ -28,7 +28,9 @@ from ganger.explaining.topology_domains import (
     results_per_tried_domain,
     summarize_domains,
 )
-from ganger.interpreting.describing.figures import Placement, Quorum, TreeNode, VerdictKind
+from ganger.interpreting.describing.figures.attempts import Placement
+from ganger.interpreting.describing.figures.groups import Quorum, TreeNode
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 
 _HAS_MINIMUM_TEXT = "has its minimum, further members do not fit"
 

@@ -18,7 +18,7 @@ from ganger.history.read_object_changes import ObservedChangeDescriber
 from ganger.history.updates import compare_versions, version_in
 from ganger.interpreting.describing.effects import format_entity
 from ganger.interpreting.describing.event_summaries import OUTCOME_LABELS, summarize_event
-from ganger.interpreting.describing.figures import format_subject
+from ganger.interpreting.describing.figures.references import format_subject
 from ganger.interpreting.describing.rejection_reasons import attempt_reasons
 from ganger.interpreting.findings.changes import FieldChange
 from ganger.store.chain import StoredEvent

@@ -32,7 +32,7 @@ from ganger.interpreting.describing.contention import (
     users_of_contested_resource,
     younger_jobs_started_first,
 )
-from ganger.interpreting.describing.figures import Holder
+from ganger.interpreting.describing.figures.rivals import Holder
 from ganger.interpreting.workloads.jobs.owners import owning_job_of
 from ganger.store.log import MAX_POSITION
 from ganger.store.skipped_damage import left_out_if_unreadable

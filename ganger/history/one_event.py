@@ -14,7 +14,7 @@ from ganger.history.updates import version_in
 from ganger.interpreting.admission.configuration.write import dump_configuration
 from ganger.interpreting.describing.event_summaries import summarize_event
 from ganger.interpreting.describing.field_changes import changed_fields
-from ganger.interpreting.describing.figures import format_subject
+from ganger.interpreting.describing.figures.references import format_subject
 from ganger.interpreting.describing.writers import writer_of
 from ganger.interpreting.findings.changes import SCHEDULER_CONFIGURATION, FieldChange
 from ganger.interpreting.findings.edits import Manifest

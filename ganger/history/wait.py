@@ -32,7 +32,7 @@ from ganger.interpreting.describing.contention import (
     wait_start_time,
     younger_jobs_started_first,
 )
-from ganger.interpreting.describing.figures import Holder, Overtaker
+from ganger.interpreting.describing.figures.rivals import Holder, Overtaker
 from ganger.interpreting.workloads.jobs.owners import owning_job_of
 from ganger.interpreting.workloads.lives.pod_life import PodLife
 from ganger.store.log import ATTEMPT, PLACEMENT, EventLog

@@ -11,7 +11,7 @@ from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD_GROUP, Kind
 if TYPE_CHECKING:  # a command that asks a server has no State
     from ganger.domain.objects import Group
     from ganger.domain.state.state import State
-    from ganger.interpreting.describing.figures import Quorum
+    from ganger.interpreting.describing.figures.groups import Quorum
     from ganger.worker.cluster import Cluster
 
 
@@ -87,7 +87,7 @@ def _group_row_values_by_key(
         group_verdict,
     )
     from ganger.history.group_endings import state_from_life
-    from ganger.interpreting.describing.figures import VerdictKind
+    from ganger.interpreting.describing.figures.verdicts import VerdictKind
     from ganger.interpreting.describing.queue_listing import BINDING, shown_lane_of
     from ganger.interpreting.workloads.lives.ending import LifeState
 
@@ -119,7 +119,7 @@ def _group_row_values_by_key(
 
 def _status_below_minimum(state: "State", group: "Group", ended: Counter[str | None]) -> str | None:
     """Return the status of a gang that has no pending Pod; None if it has its minimum."""
-    from ganger.interpreting.describing.figures import VerdictKind
+    from ganger.interpreting.describing.figures.verdicts import VerdictKind
 
     counts = state.member_counts()
     bound = state.bound_pods_below(group.kind, group.key)

@@ -22,7 +22,7 @@ from ganger.exporting.log_window import batch_boundary_after
 from ganger.history.timeline import ResourceInTime
 from ganger.history.times.moments import Moment
 from ganger.history.times.present import present_time
-from ganger.interpreting.describing.figures import LogMoment, format_subject
+from ganger.interpreting.describing.figures.references import LogMoment, format_subject
 from ganger.interpreting.findings.edits import Configure, DeleteObject, Edit, PutObject
 from ganger.interpreting.findings.finding import Fix, Remedy
 from ganger.trial.trial import Trial

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.queue.queue import Lane
 from ganger.domain.state.state import State
-from ganger.interpreting.describing.figures import LogMoment
+from ganger.interpreting.describing.figures.references import LogMoment
 from ganger.store.chain import LogHead
 from ganger.store.errors import DamagedEvent
 from ganger.store.skipped_damage import skip_or_raise

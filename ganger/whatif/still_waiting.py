@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.objects import POD_GROUP, Pod
 from ganger.explaining.explain import explain
-from ganger.interpreting.describing.figures import VerdictKind
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Finding
 from ganger.interpreting.findings.shown import render_finding

@@ -24,7 +24,7 @@ from ganger.history.gaps import describe_gaps_at
 from ganger.history.times import moments
 from ganger.history.times.present import present_time
 from ganger.interpreting.admission.configuration.write import CONFIGURATION
-from ganger.interpreting.describing.figures import LogMoment
+from ganger.interpreting.describing.figures.references import LogMoment
 from ganger.interpreting.findings.repeats import mark_repeats
 from ganger.interpreting.workloads.read_scope import describe_plugins_on_pseudonyms, lacks_other_namespaces
 from ganger.store.chain import LogHead

@@ -18,7 +18,7 @@ from ganger.history.lookup.deleted import first_job_deletion_event, position_bef
 from ganger.history.stops import stops_of_job
 from ganger.history.times.present import present_time
 from ganger.history.wait import summarize_wait
-from ganger.interpreting.describing.figures import VerdictKind
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.interpreting.describing.stop_words import describe_last_eviction
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Stage

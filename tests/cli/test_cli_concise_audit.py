@@ -4,7 +4,7 @@ import json
 
 from ganger.changes.items import HurtJob, JobHarm, ListedOperation
 from ganger.changes.wording import fold_label_edits
-from ganger.interpreting.describing.figures import LogMoment
+from ganger.interpreting.describing.figures.references import LogMoment
 from support.paths import REPO
 
 LOG = ("-f", str(REPO / "examples/incidents/too-few-gpus.jsonl"))

@@ -11,7 +11,10 @@ from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.messages import GATED_MESSAGE, NO_VICTIMS
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.snapshots.codec import encode_state
-from ganger.interpreting.describing.figures import EntityAhead, Figures, OnNode, Reason, VerdictKind
+from ganger.interpreting.describing.figures.attempts import Figures, Reason
+from ganger.interpreting.describing.figures.node_use import OnNode
+from ganger.interpreting.describing.figures.rivals import EntityAhead
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.why.answer.explanation import explanation_at_level
 from support.objects.build import GPU, VIRTUAL_START_US, MemoryLog, composite, group, node, pod
 from support.questions.analysis import analysis_of

@@ -9,7 +9,7 @@ import pytest
 
 from ganger.domain import events as ev
 from ganger.domain.events.envelope import canonical_json
-from ganger.interpreting.describing.figures import CauseKind
+from ganger.interpreting.describing.figures.causes import CauseKind
 from ganger.testing.manifests import priority_class
 from support.objects.build import VIRTUAL_START_US, MemoryLog, composite, group, node, pod
 from support.objects.memory_clusters import MemoryCluster

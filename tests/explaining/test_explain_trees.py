@@ -8,7 +8,8 @@ import pytest
 
 from ganger.domain import events as ev
 from ganger.domain.kube.messages import NO_VICTIMS
-from ganger.interpreting.describing.figures import TreeNode, VerdictKind
+from ganger.interpreting.describing.figures.groups import TreeNode
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.why.answer.explanation import Explanation
 from support.objects.build import Manifest, MemoryLog, composite, event_for_manifest, group, node, pod
 from support.objects.trees import NO_VICTIMS as UNHELPED

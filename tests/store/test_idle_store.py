@@ -6,7 +6,7 @@ import sys
 from contextlib import closing
 from pathlib import Path
 
-from ganger.store.databases import sqlite
+from ganger.store.databases.sqlite import backend
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 from support.stores.drafts import drafts
@@ -21,10 +21,10 @@ def events_in_copy(path):
 
 
 def test_an_open_store_fills_its_file_once_no_reader_needs_the_old_state(sqlite_path, monkeypatch):
-    monkeypatch.setattr(sqlite, "CHECKPOINT_DELAY_S", 0.01)
+    monkeypatch.setattr(backend, "CHECKPOINT_DELAY_S", 0.01)
     tries = []
-    copy = sqlite._copy_wal_into_file
-    monkeypatch.setattr(sqlite, "_copy_wal_into_file", lambda writer: tries.append(copy(writer)) or tries[-1])
+    copy = backend.copy_wal_into_file
+    monkeypatch.setattr(backend, "copy_wal_into_file", lambda writer: tries.append(copy(writer)) or tries[-1])
     with closing(open_store(sqlite_path, create=False)) as store:
         log = EventLog(store, "default")
         with log.consistent_view() as old:
@@ -43,8 +43,8 @@ def test_a_writer_that_ends_beside_a_reader_fills_the_file(sqlite_path):
 
 
 def test_a_failed_checkpoint_is_logged_once_and_tried_again(sqlite_path, monkeypatch, caplog):
-    monkeypatch.setattr(sqlite, "CHECKPOINT_DELAY_S", 0.01)
-    failures, tries, copy = [sqlite3.OperationalError("disk I/O error")] * 3, [], sqlite._copy_wal_into_file
+    monkeypatch.setattr(backend, "CHECKPOINT_DELAY_S", 0.01)
+    failures, tries, copy = [sqlite3.OperationalError("disk I/O error")] * 3, [], backend.copy_wal_into_file
 
     def copy_on_bad_disk(writer):
         if failures:
@@ -52,7 +52,7 @@ def test_a_failed_checkpoint_is_logged_once_and_tried_again(sqlite_path, monkeyp
         tries.append(copy(writer))
         return tries[-1]
 
-    monkeypatch.setattr(sqlite, "_copy_wal_into_file", copy_on_bad_disk)
+    monkeypatch.setattr(backend, "copy_wal_into_file", copy_on_bad_disk)
     with closing(open_store(sqlite_path, create=False)) as store:
         EventLog(store, "default").append(drafts(21), at=1)
         wait_for(lambda: True in tries)

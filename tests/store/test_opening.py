@@ -15,7 +15,7 @@ from sqlalchemy import text
 
 from ganger.domain.errors import GangerError
 from ganger.store import errors
-from ganger.store.databases.sqlite import PAGE_SIZE
+from ganger.store.databases.sqlite.write_ahead_log import PAGE_SIZE
 from ganger.store.engine import Store, is_current_and_writable, open_store, schema_versions, upgrade_store
 from ganger.store.log import EventLog
 from ganger.store.schema_revision import REVISION

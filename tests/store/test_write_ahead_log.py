@@ -9,7 +9,7 @@ import pytest
 from alembic.config import main as alembic
 from sqlalchemy import event
 
-from ganger.store.databases import sqlite
+from ganger.store.databases.sqlite import backend
 from ganger.store.engine import open_store, upgrade_store
 from ganger.store.log import EventLog
 from support.stores.drafts import drafts
@@ -73,16 +73,16 @@ def write_pages(store, transactions):
 def test_the_write_ahead_log_stays_short(tmp_path, location):
     with closing(open_store(location.format(tmp_path / "g.db"), create=True, durable=False)) as store:
         write_pages(store, 30)
-        assert 0 < Path(f"{tmp_path}/g.db-wal").stat().st_size < sqlite.WAL_LIMIT + 2_000_000
+        assert 0 < Path(f"{tmp_path}/g.db-wal").stat().st_size < backend.WAL_LIMIT + 2_000_000
 
 
 def test_the_write_ahead_log_stays_short_if_events_are_only_appended(tmp_path, monkeypatch):
-    monkeypatch.setattr(sqlite, "WAL_LIMIT", 1_000_000)
+    monkeypatch.setattr(backend, "WAL_LIMIT", 1_000_000)
     with closing(open_store(tmp_path / "g.db", create=True, durable=False)) as store:
         log = EventLog(store, "default", is_followed=True)
         for head, draft in enumerate(drafts(500)):
             log.append([draft], at=1, expected=head)
-        assert 0 < Path(f"{tmp_path}/g.db-wal").stat().st_size < 2 * sqlite.WAL_LIMIT
+        assert 0 < Path(f"{tmp_path}/g.db-wal").stat().st_size < 2 * backend.WAL_LIMIT
 
 
 def test_no_other_process_can_write_during_a_checkpoint(tmp_path):

@@ -7,7 +7,7 @@ import pytest
 
 from ganger.domain.errors import Expired, NotFound
 from ganger.domain.kube.times import SECOND
-from ganger.interpreting.describing.figures import VerdictKind
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.store.engine import Store
 from support.objects.build import VIRTUAL_START_US, group, node, pod
 from support.objects.strategies import priority_class

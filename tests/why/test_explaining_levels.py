@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 import ganger.why.case.past_cluster
-from ganger.interpreting.describing.figures import VerdictKind
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.store.engine import Store
 from ganger.testing.manifests import configuration, priority_class
 from ganger.why.answer.explanation import Explanation

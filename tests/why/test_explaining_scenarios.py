@@ -8,7 +8,8 @@ import pytest
 from ganger.cli.text.history import render_history
 from ganger.cli.text.why import render_why
 from ganger.domain.kube.kinds import KINDS, Kind
-from ganger.interpreting.describing.figures import NodeOverview, VerdictKind
+from ganger.interpreting.describing.figures.node_overview import NodeOverview
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.simulate.scenarios import read_scenario, run_scenario
 from ganger.store.engine import Store, open_store
 from ganger.why.answer.explanation import Explanation

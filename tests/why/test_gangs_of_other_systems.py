@@ -6,7 +6,7 @@ from typing import NamedTuple
 import pytest
 
 from ganger.domain.kube.kinds import kind_named
-from ganger.interpreting.describing.figures import VerdictKind
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.why.question import search_budget, why
 from support.questions.findings_text import findings_text
 from support.running.observed import observed, recorded

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from ganger.domain.kube.kinds import NODE, POD_GROUP
-from ganger.interpreting.describing.figures import CauseKind
+from ganger.interpreting.describing.figures.causes import CauseKind
 from ganger.interpreting.workloads.gang_systems.missing_quota import parse_missing_quota
 from ganger.queue.listing import queue_listing_of
 from ganger.whatif.whatif import whatif

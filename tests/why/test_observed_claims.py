@@ -13,7 +13,7 @@ from ganger.disagreements.listing import find_disagreements
 from ganger.domain.kube.kinds import POD, kind_named
 from ganger.domain.volumes.facts import with_selected_node
 from ganger.interpreting.admission.documents import read_documents
-from ganger.interpreting.describing.figures import VerdictKind
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.queue.listing import queue_listing_of
 from ganger.store.files.compression import open_archive
 from ganger.testing.manifests import pod

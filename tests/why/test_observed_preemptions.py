@@ -6,7 +6,7 @@ import pytest
 
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.interpreting.describing.event_summaries import summarize_event
-from ganger.interpreting.describing.figures import VerdictKind
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.questions.named_objects import Purpose, resolve_name
 from ganger.questions.notes import collect_notes
 from ganger.questions.targets import NameQuery

@@ -6,7 +6,7 @@ import pytest
 
 from ganger.advising.unmodelled_reasons import classify_reason, unmodelled_reasons
 from ganger.domain.kube.kinds import kind_named
-from ganger.interpreting.describing.figures import CauseKind
+from ganger.interpreting.describing.figures.causes import CauseKind
 from ganger.why.question import search_budget, why
 from support.objects.build import group, node, pod
 from support.questions.findings_text import findings_text

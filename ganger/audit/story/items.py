@@ -9,7 +9,7 @@ from msgspec import UNSET, UnsetType
 from ganger.audit.periods.items import Life
 from ganger.domain.answers import ItemPage, JsonFields
 from ganger.domain.kube.phrase import Ref
-from ganger.interpreting.describing.figures import format_subject
+from ganger.interpreting.describing.figures.references import format_subject
 from ganger.interpreting.describing.shown_stop import ShownStop
 from ganger.interpreting.findings.shown import ShownFinding
 

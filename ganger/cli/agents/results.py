@@ -12,7 +12,7 @@ from ganger.audit.periods.items import Life, LifePeriod, PeriodCause
 from ganger.audit.story.items import StoryItem
 from ganger.changes.items import Changes, HurtJob, ListedOperation
 from ganger.cli.agents.shared_fields import Shared, ToolData, view_of
-from ganger.interpreting.describing.figures import Holder
+from ganger.interpreting.describing.figures.rivals import Holder
 from ganger.interpreting.findings.shown import (
     JobCounts,
     ShownAdmission,

@@ -17,7 +17,7 @@ from ganger.interpreting.describing.difference import (
     QueueChange,
     StateDifference,
 )
-from ganger.interpreting.describing.figures import LogMoment
+from ganger.interpreting.describing.figures.references import LogMoment
 from ganger.text.ages import format_duration
 
 _CHANGE_SIGNS: dict[str, Cell] = {

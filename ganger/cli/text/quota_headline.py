@@ -7,7 +7,7 @@ from typing import Final
 
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.wording import by_count, first_few
-from ganger.interpreting.describing.figures import format_subject
+from ganger.interpreting.describing.figures.references import format_subject
 from ganger.quota.listing import QuotaFigures, QuotaJob, QuotaListing, QuotaQueue
 from ganger.why.answer.detail_lines import HIDDEN_JOB
 

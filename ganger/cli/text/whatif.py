@@ -23,7 +23,8 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339, truncate_to_seconds
 from ganger.domain.kube.wording import by_count
 from ganger.domain.objects import COMPOSITE, POD_GROUP
-from ganger.interpreting.describing.figures import VerdictKind, format_subject
+from ganger.interpreting.describing.figures.references import format_subject
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.text.ages import format_two_units
 from ganger.whatif.affected_jobs import (
     JobDifference,

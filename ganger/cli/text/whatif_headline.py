@@ -7,7 +7,7 @@ from ganger.cli.text.submitted_jobs import overall_verdict_text
 from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.kube.wording import by_count, count_noun, plural
 from ganger.domain.objects import POD_GROUP
-from ganger.interpreting.describing.figures import format_subject
+from ganger.interpreting.describing.figures.references import format_subject
 from ganger.text.ages import format_two_units
 from ganger.whatif.affected_jobs import JobDifference, largest_shift_first, notable_shift_us
 from ganger.whatif.answer import ChangedObject, WhatIf

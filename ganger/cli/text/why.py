@@ -23,17 +23,12 @@ from ganger.cli.text.why_levels import add_node_overview, add_preemption_tables,
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.wording import count_noun
-from ganger.interpreting.describing.figures import (
-    Attempt,
-    Eviction,
-    Figures,
-    QueuePlace,
-    Quorum,
-    Reason,
-    Shape,
-    VerdictKind,
-    format_subject,
-)
+from ganger.interpreting.describing.figures.attempts import Attempt, Figures, Reason, Shape
+from ganger.interpreting.describing.figures.groups import Quorum
+from ganger.interpreting.describing.figures.preemption import Eviction
+from ganger.interpreting.describing.figures.references import format_subject
+from ganger.interpreting.describing.figures.rivals import QueuePlace
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.interpreting.findings.codes import Trait
 from ganger.why.answer import detail_lines
 from ganger.why.answer.explanation import Explanation

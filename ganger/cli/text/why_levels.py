@@ -5,16 +5,10 @@ from collections.abc import Sequence
 from ganger.cli.text.lines import LABEL, Cell, TextLines, join_truncated
 from ganger.cli.text.tables import add_table
 from ganger.domain.kube.readable_amounts import readable_quantity
-from ganger.interpreting.describing.figures import (
-    AlikeNodes,
-    EvictedUnit,
-    NodeOverview,
-    NodeVerdict,
-    Placement,
-    Preemption,
-    PreemptionCandidate,
-    format_subject,
-)
+from ganger.interpreting.describing.figures.attempts import Placement
+from ganger.interpreting.describing.figures.node_overview import AlikeNodes, NodeOverview, NodeVerdict
+from ganger.interpreting.describing.figures.preemption import EvictedUnit, Preemption, PreemptionCandidate
+from ganger.interpreting.describing.figures.references import format_subject
 from ganger.why.answer.detail_lines import (
     describe_victim_fate,
     format_filter_verdict,

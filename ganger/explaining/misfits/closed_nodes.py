@@ -17,7 +17,7 @@ from ganger.explaining.misfits.nearly_suitable import (
     suitability_for_pod,
 )
 from ganger.explaining.topology_domains import domain_noun
-from ganger.interpreting.describing.figures import CauseKind
+from ganger.interpreting.describing.figures.causes import CauseKind
 
 
 class DomainWithClosedNodes(NamedTuple):

@@ -36,10 +36,10 @@ from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import claims_that_can_be_evaluated
 from ganger.explaining.analysis import ClaimObstacle, RootCause
 from ganger.explaining.misfits.missing_drivers import nodes_without_driver
-from ganger.interpreting.describing.figures import CauseKind
+from ganger.interpreting.describing.figures.causes import CauseKind
 from ganger.interpreting.describing.tried_pods import TriedPod, first_unfit_pod
 from ganger.interpreting.findings.shortage import NodesWithTrait
-from ganger.interpreting.findings.shortage_words import describe_nodes
+from ganger.interpreting.findings.shortage_words.unusable_nodes import describe_nodes
 
 _MAX_COMPARED_NODES = 128
 """No more nodes with matching devices are compared to find the one which lacks least."""

@@ -38,9 +38,9 @@ from ganger.domain.scheduling.nominated_nodes import blocking_nominated_pods, us
 from ganger.domain.scheduling.pod_rules import pods_with_shapes
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.avoided_nodes import avoided_nodes, exclude_avoided_nodes
-from ganger.interpreting.describing.figures import CauseKind
+from ganger.interpreting.describing.figures.causes import CauseKind
 from ganger.interpreting.findings.shortage import NodesWithTrait
-from ganger.interpreting.findings.shortage_words import describe_nodes
+from ganger.interpreting.findings.shortage_words.unusable_nodes import describe_nodes
 
 _UNLIMITED = 1_000_000
 

@@ -29,8 +29,8 @@ from ganger.explaining.misfits.nearly_suitable import (
 from ganger.explaining.misfits.nominees import describe_nominees_in_the_way, nominees_in_the_way
 from ganger.explaining.misfits.volumes import volume_obstacles
 from ganger.interpreting.describing.avoided_nodes import IS_AVOIDED
-from ganger.interpreting.describing.figures import CauseKind
-from ganger.interpreting.findings.shortage_words import describe_nominated_pods
+from ganger.interpreting.describing.figures.causes import CauseKind
+from ganger.interpreting.findings.shortage_words.node_details import describe_nominated_pods
 
 _MAX_REASONS = 2
 """The limit applies if no node is nearly suitable."""

@@ -18,7 +18,7 @@ from ganger.domain.state.gpu.minimum import is_tried_with_followers
 from ganger.domain.state.state import State
 from ganger.explaining.proofs.demand import placement_need_of
 from ganger.explaining.proofs.infeasibility import infeasibility_reason
-from ganger.interpreting.describing.figures import PodPlacement
+from ganger.interpreting.describing.figures.node_use import PodPlacement
 
 INFEASIBLE = "infeasible"
 NOT_FOUND = "notFound"

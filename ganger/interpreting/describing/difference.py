@@ -33,7 +33,7 @@ from ganger.interpreting.describing.change_words import (
 )
 from ganger.interpreting.describing.claim_bindings import claim_binding_status_fields
 from ganger.interpreting.describing.field_changes import changed_fields
-from ganger.interpreting.describing.figures import LogMoment
+from ganger.interpreting.describing.figures.references import LogMoment
 
 Facets = dict[str, str]
 """The compared values of an object, by name. A missing value is not in it."""

@@ -22,7 +22,7 @@ from ganger.domain.queue.queue import Entity, Lane, LastOutcome, QueueGate
 from ganger.domain.state.gating import is_quorum_gate
 from ganger.domain.state.pre_bind import assumed_pods
 from ganger.domain.state.state import State
-from ganger.interpreting.describing.figures import format_subject
+from ganger.interpreting.describing.figures.references import format_subject
 
 _MOST_EQUAL_LINES: Final = 3
 

@@ -18,7 +18,7 @@ from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.scheduling.policy import Order
 from ganger.domain.state.gpu.minimum import TASK_LABEL, is_below_task_minimum
 from ganger.domain.state.state import State
-from ganger.interpreting.describing.figures import EntityAhead, QueuePlace
+from ganger.interpreting.describing.figures.rivals import EntityAhead, QueuePlace
 from ganger.interpreting.describing.queue_listing import (
     describe_retry_trigger,
     is_preemptor_without_backoff,

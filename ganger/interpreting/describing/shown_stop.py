@@ -1,6 +1,6 @@
 """A stop of a job as a reader gets it, in the JSON of `why` and of a story."""
 
-from ganger.interpreting.describing.figures import ExplanationPart
+from ganger.interpreting.describing.figures.base import ExplanationPart
 from ganger.interpreting.findings.shown import ShownQuote
 from ganger.interpreting.findings.stops import StopCause
 

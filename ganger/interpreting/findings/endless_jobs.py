@@ -4,7 +4,7 @@ from typing import Final, NamedTuple
 
 from ganger.domain.kube.phrase import Phrase, Ref, RefList
 from ganger.domain.kube.wording import by_count
-from ganger.interpreting.findings.shortage_words import runs_until_deleted
+from ganger.interpreting.findings.shortage_words.holders import runs_until_deleted
 
 RESTART_POLICY_ADVICE: Final[Phrase] = (
     "a Pod finishes by itself only with restartPolicy Never or OnFailure",

@@ -18,7 +18,8 @@ from ganger.interpreting.findings.remedy_kinds import Fix as Fix  # whoever make
 from ganger.interpreting.findings.remedy_kinds import RemedyKind
 from ganger.interpreting.findings.shortage import NodeShortage
 from ganger.interpreting.findings.shortage_resources import is_unlisted
-from ganger.interpreting.findings.shortage_words import describe_shortage, shortage_details
+from ganger.interpreting.findings.shortage_words.details import shortage_details
+from ganger.interpreting.findings.shortage_words.summary import describe_shortage
 
 
 class Stage(enum.StrEnum):

@@ -10,7 +10,8 @@ from ganger.interpreting.findings.codes import Trait
 from ganger.interpreting.findings.finding import Effect, Finding
 from ganger.interpreting.findings.repeats import with_repeats
 from ganger.interpreting.findings.shortage import NodeShortage
-from ganger.interpreting.findings.shortage_words import describe_shortage, main_obstacle
+from ganger.interpreting.findings.shortage_words.details import main_obstacle
+from ganger.interpreting.findings.shortage_words.summary import describe_shortage
 
 _RANKS: Final = {effect: rank for rank, effect in enumerate(Effect)}
 

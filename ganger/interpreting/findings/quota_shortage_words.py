@@ -8,7 +8,8 @@ from ganger.domain.kube.readable_amounts import format_amount, format_amount_pai
 from ganger.domain.kube.wording import first_few
 from ganger.interpreting.findings.quota_shortage import QuotaHolder, QuotaRow, QuotaShortage, SharedLimit
 from ganger.interpreting.findings.shortage import Horizon
-from ganger.interpreting.findings.shortage_words import at_best_suffix, runs_until_deleted
+from ganger.interpreting.findings.shortage_words.holders import runs_until_deleted
+from ganger.interpreting.findings.shortage_words.room import at_best_suffix
 
 
 def describe_quota_shortage(shortage: QuotaShortage) -> Phrase:

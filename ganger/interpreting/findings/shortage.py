@@ -1,4 +1,4 @@
-"""A shortage: the figures of a job that lacks room. `shortage_words.py` puts them into words."""
+"""A shortage: the figures of a job that lacks room. `shortage_words/` puts them into words."""
 
 import enum
 from typing import Final, NamedTuple

@@ -27,7 +27,7 @@ from ganger.domain.state.state import State
 from ganger.explaining.explain import explain
 from ganger.history.recent_versions import is_dump
 from ganger.interpreting.describing.advice import advice_on_entity
-from ganger.interpreting.describing.figures import VerdictKind
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.interpreting.workloads.lives.pod_life import LifeStage, PodLife
 from ganger.whatif.forking.fork_lives import ForkLives
 from ganger.whatif.forking.forks import Fork

@@ -9,7 +9,8 @@ from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.objects import Pod
 from ganger.explaining.analysis import Analysis
 from ganger.history.wait import WaitSummary, summarize_wait
-from ganger.interpreting.describing.figures import LogMoment, ObjectRef, VerdictKind
+from ganger.interpreting.describing.figures.references import LogMoment, ObjectRef
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.interpreting.findings.codes import Code, Trait, codes_with
 from ganger.interpreting.findings.finding import Finding, Stage
 from ganger.interpreting.quota.answers import Admission

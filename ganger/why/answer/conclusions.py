@@ -11,17 +11,13 @@ from ganger.domain.kube.phrase import Audience, Phrase, join_phrases
 from ganger.domain.kube.wording import HIDDEN
 from ganger.explaining.analysis import Analysis, RootCause
 from ganger.history.wait import WaitSummary
-from ganger.interpreting.describing.figures import (
-    Attempt,
-    EvictedUnit,
-    Gate,
-    Holder,
-    LogMoment,
-    Overtaker,
-    Preemption,
-    Quorum,
-    VerdictKind,
-)
+from ganger.interpreting.describing.figures.attempts import Attempt
+from ganger.interpreting.describing.figures.causes import Gate
+from ganger.interpreting.describing.figures.groups import Quorum
+from ganger.interpreting.describing.figures.preemption import EvictedUnit, Preemption
+from ganger.interpreting.describing.figures.references import LogMoment
+from ganger.interpreting.describing.figures.rivals import Holder, Overtaker
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.interpreting.findings.changes import Blame
 from ganger.interpreting.findings.finding import Finding, Outlook, Remedy
 from ganger.interpreting.findings.repeats import mark_repeats

@@ -6,20 +6,13 @@ from typing import Final
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.wording import by_count, count_noun, format_positions
 from ganger.domain.objects import POD_GROUP
-from ganger.interpreting.describing.figures import (
-    Attempt,
-    EvictedUnit,
-    FreeRange,
-    NodeOverview,
-    OnNode,
-    QueuePlace,
-    Quorum,
-    Ruling,
-    ScoredNode,
-    Shape,
-    TreeNode,
-    VerdictKind,
-)
+from ganger.interpreting.describing.figures.attempts import Attempt, Shape
+from ganger.interpreting.describing.figures.groups import Quorum, TreeNode
+from ganger.interpreting.describing.figures.node_overview import FreeRange, NodeOverview, Ruling, ScoredNode
+from ganger.interpreting.describing.figures.node_use import OnNode
+from ganger.interpreting.describing.figures.preemption import EvictedUnit
+from ganger.interpreting.describing.figures.rivals import QueuePlace
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.why.answer.explanation import Explanation
 
 LEAN: Final = "with siblings: lean (each group gets its minimum before any group gets more)"

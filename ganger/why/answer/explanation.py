@@ -5,28 +5,16 @@ from typing import Any, Optional
 from msgspec import UNSET, UnsetType, field
 
 from ganger.domain.kube.version_rules import ClusterVersion, Evidence
-from ganger.interpreting.describing.figures import (
-    Attempt,
-    Capacity,
-    Cause,
-    Eviction,
-    ExplanationPart,
-    Gate,
-    Holder,
-    LogMoment,
-    NodeOverview,
-    ObjectRef,
-    OnNode,
-    Overtaker,
-    Placement,
-    PodPlacement,
-    Preemption,
-    QueuePlace,
-    Quorum,
-    Shape,
-    TreeNode,
-    VerdictKind,
-)
+from ganger.interpreting.describing.figures.attempts import Attempt, Placement, Shape
+from ganger.interpreting.describing.figures.base import ExplanationPart
+from ganger.interpreting.describing.figures.causes import Cause, Gate
+from ganger.interpreting.describing.figures.groups import Quorum, TreeNode
+from ganger.interpreting.describing.figures.node_overview import NodeOverview
+from ganger.interpreting.describing.figures.node_use import Capacity, OnNode, PodPlacement
+from ganger.interpreting.describing.figures.preemption import Eviction, Preemption
+from ganger.interpreting.describing.figures.references import LogMoment, ObjectRef
+from ganger.interpreting.describing.figures.rivals import Holder, Overtaker, QueuePlace
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.interpreting.describing.shown_stop import ShownStop
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Loss, Outlook

@@ -7,7 +7,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from ganger.domain.kube.wording import by_count
-from ganger.interpreting.describing.figures import TreeNode
+from ganger.interpreting.describing.figures.groups import TreeNode
 from ganger.why.answer.detail_lines import needed_members_text
 from ganger.why.answer.explanation import Explanation
 from ganger.why.answer.headline import findings_to_show

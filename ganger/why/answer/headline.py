@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.wording import LONGEST_TEXT, shorten_message
-from ganger.interpreting.describing.figures import VerdictKind
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.interpreting.describing.shown_stop import ShownStop
 from ganger.interpreting.findings.codes import Code, Trait
 from ganger.interpreting.findings.finding import Effect, Fix, Outlook, Stage, Topic

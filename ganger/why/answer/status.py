@@ -13,7 +13,9 @@ from ganger.domain.kube.wording import count_noun
 from ganger.domain.objects import Group, Pod
 from ganger.explaining.analysis import Analysis, RootCause
 from ganger.history.stops import stops_of_job
-from ganger.interpreting.describing.figures import CauseKind, Gate, LogMoment, VerdictKind
+from ganger.interpreting.describing.figures.causes import CauseKind, Gate
+from ganger.interpreting.describing.figures.references import LogMoment
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.interpreting.describing.next_try import describe_min_count_shortfall
 from ganger.interpreting.describing.stop_words import describe_last_eviction
 from ganger.interpreting.findings.codes import Code, Trait, codes_with

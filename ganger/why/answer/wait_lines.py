@@ -6,7 +6,8 @@ from msgspec import UNSET
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.times import SECOND, parse_rfc3339, strip_zero_micros
 from ganger.domain.kube.wording import by_count, count_noun
-from ganger.interpreting.describing.figures import Holder, Overtaker, VerdictKind
+from ganger.interpreting.describing.figures.rivals import Holder, Overtaker
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.text.ages import format_duration
 from ganger.why.answer.explanation import Explanation
 

@@ -21,7 +21,7 @@ from ganger.explaining.analysis import Analysis
 from ganger.explaining.detail_levels import add_repeated_details
 from ganger.explaining.explain import explain
 from ganger.explaining.repeated_attempt import RepeatedAttempt
-from ganger.interpreting.describing.figures import format_subject
+from ganger.interpreting.describing.figures.references import format_subject
 from ganger.interpreting.workloads.read_kinds.published_policy import published_policy
 from ganger.interpreting.workloads.read_scope import forbidden_resources, is_snapshot_without_history
 from ganger.store.log import NODE_EVENTS

@@ -40,7 +40,7 @@ from ganger.history.history import (
     require_attempt_payload,
 )
 from ganger.history.lookup.find import namesake_hints, namespaces_with_name, with_date_of_cut
-from ganger.interpreting.describing.figures import LogMoment
+from ganger.interpreting.describing.figures.references import LogMoment
 from ganger.interpreting.workloads.read_scope import (
     has_unreadable,
     is_listing_forbidden,

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from ganger.explaining.analysis import RootCause
-from ganger.interpreting.describing.figures import CauseKind
+from ganger.interpreting.describing.figures.causes import CauseKind
 
 _PATTERN_BY_CAUSE: Final = {
     CauseKind.RESOURCES: r"insufficient|too many pods|enough resources|overused|resource fit|pipelined",

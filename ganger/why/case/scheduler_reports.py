@@ -19,7 +19,7 @@ from ganger.domain.objects import Pod
 from ganger.domain.state.gating import BELOW_MINIMUM, BELOW_TASK_MINIMUM
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import unread_device_kinds
-from ganger.interpreting.describing.figures import CauseKind, Gate
+from ganger.interpreting.describing.figures.causes import CauseKind, Gate
 from ganger.interpreting.describing.setbacks import (
     parse_binding_refusal,
     parse_pause_end_from_event,

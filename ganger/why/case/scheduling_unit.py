@@ -19,7 +19,7 @@ from ganger.explaining.detail_levels import add_repeated_details
 from ganger.explaining.explain import explain
 from ganger.explaining.recorded_attempt import RecordedAttempt
 from ganger.explaining.repeated_attempt import RepeatedAttempt
-from ganger.interpreting.describing.figures import VerdictKind
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.trial.dry_run_scheduler import SharedStateCopy
 from ganger.why.case.dry_run import DryRunCycle
 from ganger.why.case.past_cluster import PastCluster, with_replayed_attempt_details

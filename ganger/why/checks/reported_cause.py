@@ -11,7 +11,7 @@ from ganger.advising.unmodelled_reasons import sanitized_reasons
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.phrase import Phrase
 from ganger.domain.state.state import State
-from ganger.interpreting.describing.figures import CauseKind
+from ganger.interpreting.describing.figures.causes import CauseKind
 from ganger.interpreting.findings.codes import Code, Trait
 from ganger.interpreting.findings.finding import SUBMIT_AGAIN, Effect, Finding, Fix, Remedy, Stage, Topic
 from ganger.interpreting.findings.repeats import with_repeats

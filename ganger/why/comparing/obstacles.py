@@ -20,7 +20,7 @@ from ganger.domain.kube.taints import Toleration
 from ganger.interpreting.findings.finding import Effect, Finding, Stage
 from ganger.interpreting.findings.quota_shortage import QuotaShortage
 from ganger.interpreting.findings.shortage import Horizon, NodeShortage, NodesWithTrait, ShortageRow, Unit
-from ganger.interpreting.findings.shortage_words import MAX_TRAITS
+from ganger.interpreting.findings.shortage_words.unusable_nodes import MAX_TRAITS
 from ganger.why.answer.conclusions import Conclusions
 from ganger.why.case.case import Case
 from ganger.why.case.planned_pods import plan_job_with_all_pods

@@ -16,7 +16,7 @@ from ganger.history.gaps import asking_about_moment, describe_gaps_at
 from ganger.history.lookup.jobs import all_jobs
 from ganger.history.times.moments import Moment
 from ganger.history.times.present import present_time
-from ganger.interpreting.describing.figures import LogMoment, ObjectRef
+from ganger.interpreting.describing.figures.references import LogMoment, ObjectRef
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Finding, Outlook
 from ganger.interpreting.findings.repeats import mark_repeats

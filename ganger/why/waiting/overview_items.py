@@ -7,7 +7,7 @@ from msgspec import UNSET, UnsetType
 
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.wording import by_count, count_noun, first_few, guessed_gpu_shares_note
-from ganger.interpreting.describing.figures import LogMoment, ObjectRef
+from ganger.interpreting.describing.figures.references import LogMoment, ObjectRef
 from ganger.interpreting.findings.finding import Outlook
 from ganger.interpreting.findings.shown import JobCounts, ShownFinding
 

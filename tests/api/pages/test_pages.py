@@ -22,7 +22,7 @@ from ganger.domain.events import SchedulerConfigured
 from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.times import SECOND
-from ganger.interpreting.describing.figures import format_subject
+from ganger.interpreting.describing.figures.references import format_subject
 from ganger.sources.reading.files import open_file_source
 from ganger.sources.reading.observation_source import ReadTally
 from ganger.sources.reading.write_observations import write_sources_to_log

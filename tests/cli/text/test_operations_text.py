@@ -6,7 +6,7 @@ from msgspec.structs import replace
 from ganger.changes.items import Changes, HurtJob, JobHarm, ListedOperation
 from ganger.cli.console import PIPE, Screen
 from ganger.cli.text.operations import render_operations
-from ganger.interpreting.describing.figures import LogMoment
+from ganger.interpreting.describing.figures.references import LogMoment
 
 END = LogMoment(position=4000, time="2026-03-03T07:00:00Z")
 

@@ -8,7 +8,8 @@ from hypothesis import strategies as st
 from ganger.cli.console import PIPE, Screen
 from ganger.cli.text.why import render_why
 from ganger.domain.kube.phrase import Audience
-from ganger.interpreting.describing.figures import LogMoment, ObjectRef, VerdictKind
+from ganger.interpreting.describing.figures.references import LogMoment, ObjectRef
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.interpreting.findings.finding import Effect, Finding, Quoted, Topic
 from ganger.interpreting.findings.shown import JobCounts, render_finding
 from ganger.why.answer.explanation import Explanation, HelpfulChange, SchedulerVerdict

@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from ganger.cli.text.whatif_headline import effects_headline
-from ganger.interpreting.describing.figures import LogMoment
+from ganger.interpreting.describing.figures.references import LogMoment
 from ganger.whatif.affected_jobs import JobDifference, OutcomeDifference
 from ganger.whatif.answer import ChangedObject, WhatIf
 from ganger.whatif.forking.outcomes import EntityOutcome

@@ -6,7 +6,7 @@ import pytest
 
 from ganger.explaining.map_of_nodes import build_node_map
 from ganger.history.wait import current_wait_and_competitors
-from ganger.interpreting.describing.figures import Cause, CauseKind
+from ganger.interpreting.describing.figures.causes import Cause, CauseKind
 from ganger.testing.manifests import (
     Manifest,
     composite,

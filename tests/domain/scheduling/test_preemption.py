@@ -9,7 +9,7 @@ from ganger.domain.cycle import decide
 from ganger.domain.queue.queue import LastOutcome
 from ganger.domain.scheduling.commit_check import is_still_valid
 from ganger.domain.scheduling.decision import Decision
-from ganger.interpreting.describing.figures import VerdictKind
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.worker.object_views import as_api_object
 from support.objects.build import Manifest, composite, group, node, pod
 from support.objects.memory_clusters import MemoryCluster

@@ -4,7 +4,7 @@ import pytest
 
 from ganger.domain.volumes.facts import SELECTED_NODE
 from ganger.domain.volumes.topology import ZONE
-from ganger.interpreting.describing.figures import CauseKind
+from ganger.interpreting.describing.figures.causes import CauseKind
 from ganger.testing.manifests import Manifest, group, pod, priority_class, topology_constraint
 from support.objects.memory_clusters import MemoryCluster
 from support.objects.volumes import (

@@ -73,7 +73,7 @@ def kill_at(step: int) -> None:
 
     def count_driver_calls(frame: FrameType, moment: str, function: object) -> None:
         is_of_driver = isinstance(getattr(function, "__self__", None), sqlite3.Connection | sqlite3.Cursor)
-        if is_of_driver and moment.startswith("c_") and frame.f_globals is vars(sqlite):
+        if is_of_driver and moment.startswith("c_") and frame.f_globals.get("__package__") == sqlite.__name__:
             count()
 
     sys.setprofile(count_driver_calls)  # appends to SQLite do not pass SQLAlchemy

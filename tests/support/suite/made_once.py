@@ -14,7 +14,8 @@ import pytest
 from sqlalchemy import Connection, create_engine, inspect
 
 from ganger.store import schema_revision
-from ganger.store.databases import postgres, sqlite
+from ganger.store.databases import postgres
+from ganger.store.databases.sqlite import backend as sqlite
 
 _migrate = schema_revision.upgrade
 

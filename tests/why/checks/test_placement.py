@@ -7,7 +7,7 @@ from copy import deepcopy
 import pytest
 
 from ganger.domain.kube.phrase import Ref
-from ganger.interpreting.describing.figures import VerdictKind
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.why.answer.headline import describe_job_state, secondary_findings
 from ganger.why.question import why_job
 from support.objects.build import node, pod

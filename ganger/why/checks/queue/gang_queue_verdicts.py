@@ -1,7 +1,7 @@
 """Whether the objects show that a Queue of Volcano or KAI blocks a job. If so, guesses are left out."""
 
 from ganger.domain.kube.phrase import Phrase
-from ganger.interpreting.describing.figures import CauseKind
+from ganger.interpreting.describing.figures.causes import CauseKind
 from ganger.why.case.case import Case
 from ganger.why.case.same_cause import causes_in_messages
 

@@ -15,7 +15,7 @@ from ganger.domain.kube.phrase import Phrase, Private, Ref, join_phrases
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.wording import first_few
-from ganger.interpreting.describing.figures import CauseKind
+from ganger.interpreting.describing.figures.causes import CauseKind
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.commands import Command
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from ganger.domain.kube.wording import by_count, count_noun
-from ganger.interpreting.describing.figures import CauseKind
+from ganger.interpreting.describing.figures.causes import CauseKind
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import SUBMIT_AGAIN, Effect, Finding, Fix, Remedy, Stage
 from ganger.interpreting.workloads.gang_systems.adapter import GangSystemAdapter

@@ -17,7 +17,7 @@ from ganger.domain.state.gpu.policy_state import DeviceErrors, NodeRefusal
 from ganger.domain.state.gpu.refusals import is_refused_on_several_nodes, nodes_with_refused_binding
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.avoided_nodes import describe_avoided_node, describe_node_rejection
-from ganger.interpreting.describing.figures import CauseKind
+from ganger.interpreting.describing.figures.causes import CauseKind
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.commands import kubectl, kubectl_describe_node, kubectl_on_object
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Refusal, Remedy

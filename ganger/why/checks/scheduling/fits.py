@@ -15,7 +15,8 @@ from ganger.domain.kube.phrase import Phrase
 from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.objects import Pod
 from ganger.domain.state.conditions import SCHEDULER_ERROR, was_binding_refused
-from ganger.interpreting.describing.figures import FITS_NOW, CauseKind
+from ganger.interpreting.describing.figures.causes import CauseKind
+from ganger.interpreting.describing.figures.verdicts import FITS_NOW
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Effect, Finding, Quoted, Stage
 from ganger.interpreting.workloads.reporters.binder import parse_bind_failure

@@ -12,7 +12,8 @@ from ganger.domain.objects import POD_GROUP, Pod
 from ganger.domain.queue.queue import LastOutcome
 from ganger.domain.scheduling.gpu.followers import with_follower_placeholders
 from ganger.domain.state.conditions import was_binding_refused
-from ganger.interpreting.describing.figures import CauseKind, VerdictKind
+from ganger.interpreting.describing.figures.causes import CauseKind
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Refusal, Remedy
 from ganger.interpreting.findings.shortage import OBSTACLE_CODES, NodeShortage

@@ -13,7 +13,7 @@ from ganger.domain.objects import POD_GROUP, Group, Pod
 from ganger.domain.queue.queue import OWN_PLUGIN, Lane
 from ganger.explaining.analysis import RootCause
 from ganger.explaining.misfits.devices import missing_claim_obstacles
-from ganger.interpreting.describing.figures import CauseKind
+from ganger.interpreting.describing.figures.causes import CauseKind
 from ganger.interpreting.describing.next_try import (
     describe_min_count_shortfall,
     describe_minimum_and_count,

@@ -24,7 +24,7 @@ from ganger.domain.state.state import State
 from ganger.interpreting.describing.avoided_nodes import avoided_nodes, exclude_avoided_nodes
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Effect, Finding, Refusal
-from ganger.interpreting.findings.shortage_words import describe_nominated_pods
+from ganger.interpreting.findings.shortage_words.node_details import describe_nominated_pods
 from ganger.interpreting.workloads.jobs.owners import owning_job_of
 from ganger.text.ages import format_duration
 from ganger.why.case.case import Case

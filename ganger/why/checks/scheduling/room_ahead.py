@@ -16,7 +16,8 @@ from ganger.domain.kube.wording import count_noun
 from ganger.domain.objects import POD_GROUP
 from ganger.explaining.analysis import Analysis
 from ganger.explaining.explain import explain
-from ganger.interpreting.describing.figures import FITS_NOW, CauseKind
+from ganger.interpreting.describing.figures.causes import CauseKind
+from ganger.interpreting.describing.figures.verdicts import FITS_NOW
 from ganger.interpreting.describing.next_try import describe_min_count_shortfall
 from ganger.interpreting.findings.codes import Code, Trait, codes_with
 from ganger.interpreting.findings.finding import Effect, Finding, Refusal, Stage

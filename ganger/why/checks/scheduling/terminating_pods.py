@@ -11,7 +11,7 @@ from ganger.domain.kube.wording import by_count
 from ganger.domain.objects import Pod
 from ganger.domain.state.gpu.stuck_pods import is_node_unreachable
 from ganger.domain.state.state import State
-from ganger.interpreting.describing.figures import CauseKind
+from ganger.interpreting.describing.figures.causes import CauseKind
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Effect, Finding, Refusal
 from ganger.interpreting.workloads.controllers.free_room import FreeRoom

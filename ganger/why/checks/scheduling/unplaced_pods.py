@@ -10,7 +10,8 @@ from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.wording import by_count, first_few, its_pods_clause
 from ganger.domain.objects import POD_GROUP, Group, Pod
 from ganger.explaining.analysis import Analysis, RootCause
-from ganger.interpreting.describing.figures import CauseKind, VerdictKind
+from ganger.interpreting.describing.figures.causes import CauseKind
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.interpreting.describing.next_try import describe_minimum_and_count
 from ganger.interpreting.findings.codes import Trait, codes_with
 from ganger.interpreting.findings.edits import Edit, RecreateObjects, Rewrite

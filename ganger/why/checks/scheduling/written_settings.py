@@ -5,7 +5,7 @@ from typing import Any
 
 from ganger.domain.kube.phrase import Phrase
 from ganger.explaining.analysis import Analysis
-from ganger.interpreting.describing.figures import CauseKind
+from ganger.interpreting.describing.figures.causes import CauseKind
 from ganger.interpreting.findings.shortage import NodeShortage
 from ganger.interpreting.findings.shortage_resources import is_host_port
 from ganger.interpreting.workloads.read_kinds.objects import manifests_of_kind
