@@ -50,7 +50,7 @@ from ganger.history.timeline import Timeline
 from ganger.interpreting.describing.difference import StateDifference
 from ganger.questions.named_objects import ResolvedName
 from ganger.quota.listing import QuotaListing
-from ganger.replay.replay import ReplayResult
+from ganger.replay.result import ReplayResult
 from ganger.report.totals import Report
 from ganger.whatif.answer import WhatIf
 from ganger.whatif.remedy_simulation import TriedHelp

@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from ganger.library.opening import read_events as read_events
     from ganger.library.state_views import queue_of as queue_of
     from ganger.library.state_views import quorum_of as quorum_of
-    from ganger.replay.replay import ReplayResult as ReplayResult
+    from ganger.replay.result import ReplayResult as ReplayResult
     from ganger.replay.steps import Step as Step
     from ganger.report.totals import Report as Report
     from ganger.reproduce.reproduce import Reproduction as Reproduction
@@ -55,7 +55,7 @@ _MODULES = {
     "QueuedEntity": "ganger.interpreting.describing.queue_listing",
     "RejectionCounts": "ganger.audit.rejection_items",
     "RejectionPage": "ganger.audit.rejection_items",
-    "ReplayResult": "ganger.replay.replay",
+    "ReplayResult": "ganger.replay.result",
     "Report": "ganger.report.totals",
     "Reproduction": "ganger.reproduce.reproduce",
     "State": "ganger.domain.state.state",

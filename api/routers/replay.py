@@ -13,7 +13,10 @@ from ganger.api.served_cluster import ExistingCluster
 from ganger.api.url_parameters import parse_optional_moment
 from ganger.domain.errors import BadRequest
 from ganger.history.times.moments import MOMENT_FORMS
-from ganger.replay.replay import ReplayResult, StoredLog, replay, snapshot_store_of
+from ganger.replay.replay import replay
+from ganger.replay.result import ReplayResult
+from ganger.replay.snapshot_checker import snapshot_store_of
+from ganger.replay.sources import StoredLog
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
 

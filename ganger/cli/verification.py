@@ -14,7 +14,7 @@ from ganger.questions.archives import rereadable_path
 from ganger.questions.notes import print_note, progress_bar
 from ganger.questions.open_cluster import build_caches_or_warn, open_log
 from ganger.questions.settings import Settings
-from ganger.replay.replay import ArchivedLog
+from ganger.replay.sources import ArchivedLog
 from ganger.store.damage_marks import Damage, describe_range
 from ganger.store.errors import BadArchive
 from ganger.store.files.archive import parse_header

@@ -52,7 +52,7 @@ from ganger.history.history import require_attempt_payload
 from ganger.interpreting.admission.check_stored import StoredManifestChecker
 from ganger.interpreting.observing.read_object_check import check_read_object
 from ganger.replay.decision_replayer import decode_logged_attempt
-from ganger.replay.replay import ArchivedLog
+from ganger.replay.sources import ArchivedLog
 from ganger.store.beginnings import LogStart
 from ganger.store.chain import StoredEvent
 from ganger.worker.object_views import Record, as_api_object, manifest_in, record_of, records_of

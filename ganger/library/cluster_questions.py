@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from ganger.audit.story.items import StoryPage
     from ganger.changes.items import Changes
     from ganger.history.log_pages import LogPage
-    from ganger.replay.replay import ReplayResult
+    from ganger.replay.result import ReplayResult
     from ganger.replay.steps import Step
     from ganger.report.totals import GroupBy, Report
     from ganger.reproduce.reproduce import Reproduction
@@ -318,7 +318,9 @@ class ClusterQuestions(NamesRightForm, ABC):
     def replay(self, *, against_current: bool = False, until: When | None = None) -> ReplayResult:
         """Recompute each logged scheduling decision. The result is `same`, or has the first `divergence`."""
         from ganger.questions.replaying import require_log
-        from ganger.replay.replay import StoredLog, replay, snapshot_store_of
+        from ganger.replay.replay import replay
+        from ganger.replay.snapshot_checker import snapshot_store_of
+        from ganger.replay.sources import StoredLog
 
         with self._locked_backend() as questions:
             require_log(questions.cluster)

@@ -19,7 +19,7 @@ from ganger.questions.settings import (
     ObservedCluster,
     Settings,
 )
-from ganger.replay.replay import ArchivedLog
+from ganger.replay.sources import ArchivedLog
 from ganger.store.location import is_store_location
 from ganger.worker.load_plugins import load_installed_plugin
 

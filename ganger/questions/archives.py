@@ -103,7 +103,7 @@ def import_exported_log(settings: Settings, path: Path) -> "LogHead":
     """Import an exported log, after all its events were validated."""
     from ganger.exporting.validate_log import validate_log
     from ganger.questions.open_cluster import build_caches_or_warn, open_configured_store
-    from ganger.replay.replay import ArchivedLog
+    from ganger.replay.sources import ArchivedLog
     from ganger.store.files.compression import open_archive, read_lines
     from ganger.store.files.importing import import_log
 

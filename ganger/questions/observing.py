@@ -67,7 +67,7 @@ def _rereadable_paths(observed: ObservedCluster, opened: ExitStack) -> list[tupl
 def _cluster_from_export(path: Path, opened: ExitStack) -> Cluster:
     """Import an exported log into a temporary store. The cluster's clock is at the last event."""
     from ganger.exporting.validate_log import validate_log
-    from ganger.replay.replay import ArchivedLog
+    from ganger.replay.sources import ArchivedLog
     from ganger.store.files.importing import import_log
 
     store = _temporary_store(opened)

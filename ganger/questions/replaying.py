@@ -9,7 +9,8 @@ from ganger.questions.moments import parse_moment_option, resolve_local_time
 from ganger.questions.named_objects import resolve_history_target
 from ganger.questions.notes import print_note
 from ganger.questions.targets import NameQuery, PeriodQuery
-from ganger.replay.replay import Replay, StoredLog
+from ganger.replay.replay import Replay
+from ganger.replay.sources import StoredLog
 from ganger.replay.steps import MODEL_NOTE, Family, Step, replay_steps
 from ganger.store.snapshots import Snapshots
 from ganger.worker.cluster import Cluster

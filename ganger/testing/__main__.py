@@ -10,7 +10,7 @@ from pkgutil import resolve_name
 from typing import get_args
 
 from ganger.domain.errors import GangerError
-from ganger.replay.replay import ArchivedLog
+from ganger.replay.sources import ArchivedLog
 from ganger.testing.decisions import find_replay_difference, find_snapshot_decision_difference
 from ganger.testing.differences import Check, Difference
 from ganger.testing.failures import steps

@@ -10,7 +10,9 @@ from ganger.domain.reducer import fold
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.state.state import State
-from ganger.replay.replay import Divergence, ReplaySource, replay
+from ganger.replay.divergence import Divergence
+from ganger.replay.replay import replay
+from ganger.replay.sources import ReplaySource
 from ganger.testing.differences import (
     MISSING,
     Difference,

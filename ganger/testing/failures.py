@@ -10,7 +10,7 @@ from tempfile import mkdtemp
 from typing import Final
 
 from ganger.domain.kube.wording import count_noun
-from ganger.replay.replay import ArchivedLog, ReplaySource
+from ganger.replay.sources import ArchivedLog, ReplaySource
 from ganger.replay.steps import LogView, Step, fold_steps
 from ganger.tables.step_rows import format_steps
 from ganger.testing.differences import Difference

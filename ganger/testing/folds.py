@@ -8,7 +8,7 @@ from ganger.domain.events import Event
 from ganger.domain.reducer import fold
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.state.state import State
-from ganger.replay.replay import ReplaySource
+from ganger.replay.sources import ReplaySource
 from ganger.testing.differences import (
     Difference,
     deep_copy_as_plain_data,

@@ -13,7 +13,8 @@ from ganger.domain.events.hash_chain import GENESIS, chained_hash
 from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.state.snapshots.codec import decode_state
 from ganger.domain.state.state import State
-from ganger.replay.replay import DECISION_TYPES, ArchivedLog, ReplaySource, StoredLog
+from ganger.replay.replay import DECISION_TYPES
+from ganger.replay.sources import ArchivedLog, ReplaySource, StoredLog
 from ganger.store.beginnings import LogStart
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog

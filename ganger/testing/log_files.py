@@ -5,7 +5,7 @@ from typing import Final
 
 from ganger.library.arguments import StrPath, silence_cli_output
 from ganger.questions.errors import CannotDo
-from ganger.replay.replay import ReplaySource, StoredLog
+from ganger.replay.sources import ReplaySource, StoredLog
 from ganger.store.chain import EMPTY_HEAD, LogHead
 from ganger.store.errors import BadArchive
 from ganger.store.files.archive import format_event_line, format_header_line, format_start_lines, parse_header

@@ -36,7 +36,7 @@ from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT, encode_state
 from ganger.domain.state.state import State
 from ganger.interpreting.admission.configuration.write import dump_configuration
 from ganger.interpreting.describing.event_summaries import summarize_event
-from ganger.replay.replay import StoredLog
+from ganger.replay.sources import StoredLog
 from ganger.store.engine import Store
 from ganger.store.errors import CommitConflict
 from ganger.store.snapshots import Snapshots

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from ganger.domain.events import SchedulerConfigured
 from ganger.domain.nodes.plugins.installed import install, installed, set_plugin_loader
-from ganger.replay.replay import ReplaySource
+from ganger.replay.sources import ReplaySource
 from ganger.testing.lines import events_of, initial_state_of
 from ganger.worker.load_plugins import load_installed_plugin
 

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from ganger.domain.errors import GangerError
 from ganger.domain.state.snapshots.codec import decode_state
-from ganger.replay.replay import ReplaySource
+from ganger.replay.sources import ReplaySource
 from ganger.testing.differences import Difference, first_unequal_field, first_unequal_state_field
 from ganger.testing.failures import REPLAY, assert_no_difference
 from ganger.testing.folds import PIECE_SIZES

@@ -20,7 +20,9 @@ from ganger.domain.scheduler_version import RULES, SCHEDULER
 from ganger.domain.scheduling.commit_check import is_still_valid
 from ganger.domain.state.snapshots.codec import copy_state, encode_state
 from ganger.replay import replay as replaying
-from ganger.replay.replay import ArchivedLog, ReplayResult, StoredLog, replay
+from ganger.replay.replay import ArchivedLog, StoredLog, replay
+from ganger.replay.result import ReplayResult
+from ganger.replay.snapshot_checker import snapshot_store_of
 from ganger.store.engine import Store
 from ganger.store.errors import BadArchive
 from ganger.store.files.archive import export_log
@@ -357,7 +359,7 @@ def test_replay_detects_event_with_same_fields_but_different_type():
 def test_replay_detects_snapshot_that_does_not_match_the_log(sqlite_store: Store) -> None:
     cluster = Cluster.open(sqlite_store, "c", clock=VirtualClock(VIRTUAL_START_US))
     cluster.apply([node("n"), pod("a")])
-    snapshots = replaying.snapshot_store_of(cluster.log)
+    snapshots = snapshot_store_of(cluster.log)
     for position, body in ((1, cluster.state_at(1)), (2, cluster.state_at(1))):
         stored = cluster.log.get(position)
         assert stored is not None

@@ -53,7 +53,7 @@ def head(settings: Settings) -> None:
     from ganger.questions.open_cluster import open_log
 
     if settings.file is not None:
-        from ganger.replay.replay import ArchivedLog  # slow to import
+        from ganger.replay.sources import ArchivedLog  # slow to import
 
         with rereadable_path(settings.file) as path:
             newest = ArchivedLog(path).head()

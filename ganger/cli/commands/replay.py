@@ -19,7 +19,7 @@ from ganger.questions.targets import NameQuery, PeriodQuery
 from ganger.tables.unsafe_characters import escape_to_one_line
 
 if TYPE_CHECKING:
-    from ganger.replay.replay import ReplayResult
+    from ganger.replay.result import ReplayResult
     from ganger.replay.steps import Step
 
 
@@ -100,7 +100,8 @@ def _replay_with_steps(
     from ganger.cli.source.backends import open_for_reading
     from ganger.questions.archives import rereadable_path
     from ganger.questions.replaying import start_replay
-    from ganger.replay.replay import ArchivedLog, snapshot_store_of
+    from ganger.replay.snapshot_checker import snapshot_store_of
+    from ganger.replay.sources import ArchivedLog
 
     with ExitStack() as opened:
         if settings.file is not None:
@@ -138,7 +139,9 @@ def _print_steps(steps: "Iterator[Step]", last_position: int, output: str | None
 
 def _replay_with_progress(settings: Settings, until: str | None, *, against_current: bool) -> "ReplayResult":
     from ganger.questions.open_cluster import open_log
-    from ganger.replay.replay import ArchivedLog, StoredLog, replay, snapshot_store_of
+    from ganger.replay.replay import replay
+    from ganger.replay.snapshot_checker import snapshot_store_of
+    from ganger.replay.sources import ArchivedLog, StoredLog
 
     started = monotonic()
     with progress_bar("replaying") as bar:

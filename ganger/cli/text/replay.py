@@ -7,7 +7,8 @@ from ganger.cli.console import align_columns
 from ganger.cli.source.flags import hint_command
 from ganger.domain.kube.wording import by_count, count_noun
 from ganger.domain.scheduler_version import SCHEDULER
-from ganger.replay.replay import Divergence, ReplayResult
+from ganger.replay.divergence import Divergence
+from ganger.replay.result import ReplayResult
 
 _MAX_FIELDS = 20
 _MAX_VALUE_WIDTH = 60

@@ -3,7 +3,9 @@
 from ganger.cli.text.replay import replay_result_lines
 from ganger.domain.events import GroupAttempted
 from ganger.replay.decision_replayer import LoggedAttempt
-from ganger.replay.replay import BadSnapshot, ReplayResult, build_divergence
+from ganger.replay.divergence import build_divergence
+from ganger.replay.result import ReplayResult
+from ganger.replay.snapshot_checker import BadSnapshot
 from support.commands.cli_world import Golden
 
 ATTEMPT = LoggedAttempt(
