@@ -39,7 +39,9 @@ pytestmark = pytest.mark.slow
 def last(tmp_path_factory):
     folder = tmp_path_factory.mktemp("last")
     sources = ["ganger", "api", "domain", "migrations", "store"]
-    archive = subprocess.run(["git", "archive", LAST_RELEASE.name, *sources], cwd=REPO, capture_output=True)
+    archive = subprocess.run(
+        ["git", "archive", LAST_RELEASE.name, *sources], cwd=REPO, capture_output=True, check=False
+    )
     if archive.returncode != 0:
         pytest.skip(f"this clone lacks the commit of the last release: {archive.stderr.decode()}")
     subprocess.run(["tar", "-x"], input=archive.stdout, cwd=folder, check=True)
