@@ -1,4 +1,10 @@
-"""Searches changes that would help, cheapest first. Each result with edits was tested on a fork."""
+"""Searches changes that would help, cheapest first. Each result with edits was tested on a fork.
+
+A trial schedules only the one job. So its cost does not depend on the backlog, and a larger change is never
+worse, which lets a number be found by bisection. If no single change is enough, pairs are tried; all
+combinations would cost too much, and few users would follow such advice. A search ends after a number of
+attempts, which is the same on every machine, or at a deadline.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from itertools import combinations

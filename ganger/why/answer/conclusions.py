@@ -1,4 +1,8 @@
-"""All that is concluded about an object, for no reader yet, and the one constructor of an Explanation."""
+"""All that is concluded about an object, for no reader yet, and the one constructor of an Explanation.
+
+Until then, the name of an object is a `Ref` and not text, so it cannot leak to another tenant. A filter of
+finished sentences is not enough, since a Kubernetes Event has no known reader to filter for.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field

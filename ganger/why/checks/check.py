@@ -1,4 +1,12 @@
-"""A check: one cause for which a job may not start."""
+"""A check: one cause for which a job may not start.
+
+A check returns findings as data, and cannot see those of other checks, so a new cause need not know the
+others. No check decides whether waiting helps, and no code parses a finding's sentences. Later stages are
+checked in advance, or a user would raise a quota, and only then learn that no node has capacity.
+
+The log stores no finding. Otherwise a better check could not explain the past, and the wording would become a
+stored format.
+"""
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterable

@@ -2,6 +2,8 @@
 
 A remedy is found for its job alone. Here it gets the jobs that can take the room first, or else the jobs that
 start beside its job.
+
+A remedy is not enlarged for its rivals: one that suffices for all of them can ask for thousands of nodes.
 """
 
 from collections import Counter
