@@ -41,6 +41,7 @@ class ReducerMachine(RuleBasedStateMachine):
 
     @initialize(policy=st.sampled_from(["kube-scheduler", "gpu"]), batch_size=st.integers(1, 7))
     def start_with_a_gang_that_preempts_another(self, policy: str, batch_size: int) -> None:
+        """Random steps seldom lead to a preemption, so each run begins with one."""
         self.policy, self.batch_size = policy, batch_size
         self.cluster.configure(configuration(ganger={"policy": policy}))
         self.cluster.apply(CLASSES)
@@ -62,7 +63,7 @@ class ReducerMachine(RuleBasedStateMachine):
 
     @rule(group_name=groups)
     def create_a_pod(self, group_name: str) -> None:
-        name = f"pod-{len(self.cluster.events)}"
+        name = f"pod-{len(self.cluster.events)}"  # the log only grows, so no name is used twice
         self.group_of[name] = group_name
         self.apply_pod(name, label="a")
 
@@ -106,7 +107,8 @@ class ReducerMachine(RuleBasedStateMachine):
     def delete_a_group(self, name: str) -> None:
         for member in self.pods_of(name):
             self.delete_pod(member, grace=0)  # as in Kubernetes, a group stays until its Pods are gone
-        if self.minimum_of.pop(name, None):
+        if name in self.minimum_of:
+            del self.minimum_of[name]
             self.cluster.delete("PodGroup", f"default/{name}")
 
     @precondition(lambda self: "tree" in self.minimum_of)
@@ -135,11 +137,13 @@ class ReducerMachine(RuleBasedStateMachine):
 
     @rule()
     def restore_a_snapshot(self) -> None:
+        """Go on with a decoded State, so that later steps show what a snapshot has lost."""
         self.snapshot = encode_state(self.cluster.state)
         self.cluster.state = decode_state(self.snapshot)
 
     def apply_pod(self, name: str, label: str) -> None:
         owner = self.group_of[name]
+        # A Pod must have the priority of its group, or each attempt of the gang ends in an error.
         spec = {"priorityClassName": CLASS_OF[owner], "terminationGracePeriodSeconds": GRACE_SECONDS}
         self.cluster.apply([pod(name, gpu=1, group=owner, labels={"team": label}, **spec)])
 
@@ -205,18 +209,20 @@ class ReducerMachine(RuleBasedStateMachine):
     def count_members(self, name: str) -> int:
         if name == "tree":
             return sum(self.has_quorum(child) for child in ("leaders", "workers"))
-        return len(self.pods_of(name))
+        return len(self.pods_of(name))  # for the quorum, a terminating Pod is a member until it is gone
 
     def pods_of(self, name: str) -> list[str]:
-        return [each for each in self.group_of if self.group_of[each] == name]
+        return [pod_name for pod_name, group_name in self.group_of.items() if group_name == name]
 
     def has_quorum(self, name: str) -> bool:
         return name in self.minimum_of and self.count_members(name) >= self.minimum_of[name]
 
     def root_of(self, pod_name: str) -> str:
         name = self.group_of[pod_name]
-        parent = PARENT_OF[name] if name in self.minimum_of else None  # only a group that exists names one
-        return parent or name
+        parent = PARENT_OF[name]
+        if parent is None or name not in self.minimum_of:  # only a group that exists names its parent
+            return name
+        return parent
 
 
 TestReducer = ReducerMachine.TestCase

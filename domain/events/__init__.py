@@ -9,6 +9,8 @@ Names and fields are in users' logs for ever: a change is a new schema version w
 Fields are in the alphabetical order of their names on the wire, so that encoding a payload gives canonical
 bytes. `object` is always the whole manifest as admitted, in canonical JSON; the reducer reads what scheduling
 needs of it.
+
+The imports have the form `X as X`, which tells type checkers that this module exports the name.
 """
 
 from functools import lru_cache
@@ -166,7 +168,7 @@ VERSIONS: dict[str, int] = dict.fromkeys(PAYLOADS, 1) | {
     "GroupAttempted": 2,
     "SchedulerConfigured": 7,
 }
-"""The schema version that this program writes, by type."""
+"""The schema version that this program writes, by type. `upcasters` reads the earlier versions."""
 
 
 class Event(msgspec.Struct, frozen=True, gc=False):
@@ -199,7 +201,7 @@ def kind_of(payload: Fact) -> str:
     return _object_kind_of_event_class(type(payload))
 
 
-@lru_cache
+@lru_cache  # there are few classes, and many events
 def _object_kind_of_event_class(payload: type[Fact]) -> str:
     name = payload.__name__
     return name.removesuffix("Added").removesuffix("Updated").removesuffix("Deleted")
@@ -208,7 +210,11 @@ def _object_kind_of_event_class(payload: type[Fact]) -> str:
 def subjects_of_event(payload: Payload) -> tuple[str, ...]:
     """Every object that `payload` concerns, such as `Pod/default/a`, sorted, without duplicates.
 
-    A scheduling attempt lists the Pod or the groups that were tried, but not the groups' member Pods.
+    The store indexes an event under its subjects, which is how the history of an object finds it. They are
+    also in the event's line, and sorted so that one event has one encoding.
+
+    A scheduling attempt lists the Pod or the groups that were tried, but not the groups' member Pods, of
+    which there can be thousands. The history of a Pod takes its attempts from its group.
     """
     match payload:
         case PodUpdated() | PodAdded() | PodDeleted():
@@ -222,6 +228,7 @@ def subjects_of_event(payload: Payload) -> tuple[str, ...]:
         case NodesHeld() | PreemptionPaused() | HoldPaused():
             return (payload.entity,)
         case Advised():
+            # These two subjects are no objects. They let a reader list advice without reading the whole log.
             lists = (ALL_ADVICE, DIFFERING_ADVICE) if payload.agreement == DIFFERS else (ALL_ADVICE,)
             return tuple(sorted({*lists, payload.entity, *(finding.group for finding in payload.groups)}))
         case SchedulerConfigured():
@@ -237,19 +244,23 @@ def subjects_of_event(payload: Payload) -> tuple[str, ...]:
             return (payload.subject,)
         case VolumeChosen():
             claim = f"PersistentVolumeClaim/{payload.claim}"
-            return (claim,) if payload.volume is None else (f"PersistentVolume/{payload.volume}", claim)
+            if payload.volume is None:
+                return (claim,)
+            return (f"PersistentVolume/{payload.volume}", claim)
         case DevicesAllocated() | ClaimReserved() | DevicesDeallocated():
             return (f"ResourceClaim/{payload.claim}",)
-        case _:
+        case _:  # any other object was added, updated or deleted
             return (f"{kind_of(payload)}/{payload.key}",)
 
 
 def subject_of_read_object(payload: ObjectObserved | ObjectGone) -> str:
     """Return the subject of the event's object, whose kind has no API group: `Job/ml/train`."""
-    return f"{payload.kind.partition('.')[0]}/{payload.key}"
+    kind, _, _api_group = payload.kind.partition(".")
+    return f"{kind}/{payload.key}"
 
 
 def _pod_subjects(pod: str, group: str | None, node: str | None) -> tuple[str, ...]:
+    """What happens to a Pod is also in the history of its node and its group. The result is sorted."""
     own = (f"Pod/{pod}",) if group is None else (f"Pod/{pod}", f"PodGroup/{group}")
     return own if node is None else (f"Node/{node}", *own)
 

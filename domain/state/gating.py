@@ -1,7 +1,14 @@
 """Gating: the checks that an entity must pass before it is tried (PreEnqueue).
 
-One gated Pod gates its whole entity. Source: kube-scheduler 1.37, plugins SchedulingGates, DynamicResources
-and GangScheduling; KEP-4671, KEP-6012.
+No node could help a gated entity, so it is not tried at all. The reducer checks again when the entity's Pods
+or groups change. A gate names the plugin that refuses, with kube-scheduler's text, or OWN_PLUGIN if the rule
+is ganger's. Its lane is INCOMPLETE if the gang is not declared properly, which its Pods report in a
+condition. Otherwise the lane is GATED.
+
+One gated Pod gates its whole entity, even if the others could reach minCount, since all Pods of a tree move
+through the queue together.
+
+Source: kube-scheduler 1.37, plugins SchedulingGates, DynamicResources and GangScheduling; KEP-4671, KEP-6012.
 """
 
 import re
@@ -43,40 +50,59 @@ def gate_of_group(
     if waiting.gated:
         first = state.pods[next(iter(waiting.gated))]
         return _gate_for_scheduling_gates(first)
-    # 2. The tree has no root: the Pods declare an invalid size, or a group is missing or badly nested.
+    # 2. The tree has no root, so its minimum is unknown. A top group that names a parent is no root.
     if root is None or root.parent is not None:
-        assert oldest.group is not None
-        if (state.observed is not None or is_in_gang_of_its_label(oldest)) and (
-            text := invalid_minimum_message(map(state.pods.__getitem__, waiting.pending))
-        ):
-            return QueueGate(Lane.INCOMPLETE, OWN_PLUGIN, text)
-        if state.schedules and (text := _invalid_lws_size_message(oldest)):
-            return QueueGate(Lane.INCOMPLETE, OWN_PLUGIN, text)
-        return _incomplete_tree_gate(state.chain_to_root(oldest.group))
-    # 3. The gang requires a topology that ganger cannot honour.
+        return _gate_of_tree_without_root(state, waiting, oldest)
+    # 3. The gang requires a topology that ganger cannot honour. To start it anyway would break that rule.
     if text := topology_refusal_message(state, root):
         return QueueGate(Lane.INCOMPLETE, OWN_PLUGIN, text)
+    # Members that wait for another scheduler do not count below, so the gang could wait in silence for ever.
+    # Without a gate, its attempt fails, and reports that the Pods name different schedulers.
     if has_rules_of_ganger_schedule(state, root) and state.other_schedulers_pods(root):
-        return None  # no gate: the attempt fails, and reports that the Pods name different schedulers
-    # 4. Too few Pods exist for a quorum.
+        return None
+    # 4. Too few Pods exist for a quorum. The policy `gpu` also counts followers that do not exist yet, since
+    # they are created only once their leader has a node.
     if not state.forest.has_quorum(root) and not has_minimum_with_followers(state, root):
         return BELOW_MINIMUM if root.kind == POD_GROUP else _quorum_gate(root)
     if is_below_task_minimum(state, root):
         return BELOW_TASK_MINIMUM
-    # 5. All pending Pods are being deleted.
+    # 5. All pending Pods are being deleted. An attempt skips such Pods, so it would have nothing to try.
     if waiting.terminating == len(waiting.pending):
         return _terminating_gate(oldest)
     # 6. A Pod waits for a claim.
-    gates = _claim_gates(state)
-    return next((gates[key] for key in waiting.pending if key in gates), None) if gates else None
+    claim_gates = _claim_gates(state)
+    if claim_gates:  # this runs for each new member, so a large gang must not be searched for nothing
+        for key in waiting.pending:
+            if key in claim_gates:
+                return claim_gates[key]
+    return None
+
+
+def _gate_of_tree_without_root(state: State, waiting: EntityPendingPods, oldest: Pod) -> QueueGate:
+    """Say why there is no root: the Pods declare an invalid size, or a group is missing or badly nested.
+
+    ganger itself derives a group from a valid size. So the text must blame the size, and not the group.
+    """
+    assert oldest.group is not None
+    if state.observed is not None or is_in_gang_of_its_label(oldest):
+        pending = (state.pods[key] for key in waiting.pending)
+        if text := invalid_minimum_message(pending):
+            return QueueGate(Lane.INCOMPLETE, OWN_PLUGIN, text)
+    if state.schedules and (text := _invalid_lws_size_message(oldest)):
+        return QueueGate(Lane.INCOMPLETE, OWN_PLUGIN, text)
+    return _incomplete_tree_gate(state.chain_to_root(oldest.group))
 
 
 def topology_refusal_message(state: State, root: Group) -> str:
     """Return why ganger cannot honour the topology that a group tree requires; empty if it can."""
     if state.observed is None and not is_simulated_labelled_gang(state, root):
-        return ""
-    leaves = (root,) if root.kind == POD_GROUP else state.forest.leaves(root.key)
-    return next((each.refusal for each in leaves if each.refusal), "")
+        return ""  # only a group that ganger has derived from other objects can have a refusal
+    if root.kind == POD_GROUP:
+        return root.refusal
+    for leaf in state.forest.leaves(root.key):
+        if leaf.refusal:
+            return leaf.refusal
+    return ""
 
 
 def _quorum_gate(root: Group) -> QueueGate:
@@ -86,19 +112,27 @@ def _quorum_gate(root: Group) -> QueueGate:
 
 def is_quorum_gate(gate: QueueGate) -> bool:
     """Return whether a gang or a tree is gated because it has too few members."""
+    # The text cannot tell, since that of a tree has the name of its root.
     return (gate.lane, gate.plugin) == (BELOW_MINIMUM.lane, BELOW_MINIMUM.plugin)
 
 
 def _incomplete_tree_gate(chain: ParentChain) -> QueueGate:
-    kind, _, key = (chain.missing or "").partition("/")
-    if kind == POD_GROUP:
-        text = f'waiting for pods\'s pod group "{key.partition("/")[2]}" to appear in scheduling queue'
+    if chain.missing is not None and chain.missing.startswith(f"{POD_GROUP}/"):
+        name = _name_in(chain.missing.removeprefix(f"{POD_GROUP}/"))
+        # The typing error is kube-scheduler's.
+        text = f'waiting for pods\'s pod group "{name}" to appear in scheduling queue'
     else:
         text = describe_broken_parent_chain(chain)
     return QueueGate(Lane.INCOMPLETE, "GangScheduling", text)
 
 
+def _name_in(key: str) -> str:
+    _namespace, _, name = key.partition("/")
+    return name
+
+
 def gate_of_pod(state: State, pod: Pod) -> QueueGate | None:
+    """Return the first PreEnqueue check that blocks a Pod without a group; None if all checks pass."""
     if pod.spec.gates:
         return _gate_for_scheduling_gates(pod)
     if pod.deletion is not None:
@@ -130,7 +164,9 @@ def gang_label_of(pod: Pod) -> str | None:
 
 def is_in_gang_of_its_label(pod: Pod) -> bool:
     """Return whether the group of a Pod, which need not exist, has the name in its gang label."""
-    name = (pod.group or "").partition("/")[2].removesuffix(f"@{LABELS_SYSTEM}")
+    if pod.group is None:
+        return False
+    name = _name_in(pod.group).removesuffix(f"@{LABELS_SYSTEM}")
     return bool(name) and name == gang_label_of(pod)
 
 
@@ -139,7 +175,9 @@ def is_simulated_labelled_gang(state: State, group: Group) -> bool:
     if state.observed is not None or not group.foreign or group.kind != POD_GROUP:
         return False
     members = state.members.get(group.key)
-    return members is not None and is_in_gang_of_its_label(state.pods[members.any_pod_key])
+    if members is None:
+        return False
+    return is_in_gang_of_its_label(state.pods[members.any_pod_key])
 
 
 def has_rules_of_ganger_schedule(state: State, root: Group) -> bool:
@@ -149,17 +187,20 @@ def has_rules_of_ganger_schedule(state: State, root: Group) -> bool:
 
 def parse_gang_minimum(text: str) -> int | None:
     """Return the number in `text`; None unless it is positive and has at most 9 digits."""
-    return int(text) or None if re.fullmatch("[0-9]{1,9}", text) else None
+    if not re.fullmatch("[0-9]{1,9}", text):  # minCount has 32 bits, into which 9 digits always fit
+        return None
+    minimum = int(text)
+    return minimum if minimum > 0 else None
 
 
 def invalid_minimum_message(pods: Iterable[Pod]) -> str | None:
     """The error for the first of `pods` whose labels declare a gang with an invalid minimum, or None."""
     for pod in pods:
         labels = dict(pod.labels)
-        if GANG_NAME not in labels:
+        if GANG_NAME not in labels:  # then this gang is not declared by labels
             return None
         text = labels.get(GANG_MINIMUM)
-        if parse_gang_minimum(text or "") is None:
+        if text is None or parse_gang_minimum(text) is None:
             found = "Required value" if text is None else f'Invalid value: "{text}"'
             return f"pod {pod.name}: metadata.labels[{GANG_MINIMUM}]: {found}: {_MINIMUM_RULE}"
     return None
@@ -171,7 +212,10 @@ def _invalid_lws_size_message(pod: Pod) -> str | None:
     Call it only if the Pod's group is missing: ganger derives the group from any valid size annotation.
     """
     labels = dict(pod.labels)
-    name, index = (labels.get(f"{_LEADER_WORKER_SET}/{each}") for each in ("name", "group-index"))
-    if not (name and index) or (pod.group or "").partition("/")[2] != f"{name}-{index}":
+    name = labels.get(f"{_LEADER_WORKER_SET}/name")
+    index = labels.get(f"{_LEADER_WORKER_SET}/group-index")
+    if not name or not index or pod.group is None:
+        return None
+    if _name_in(pod.group) != f"{name}-{index}":  # the Pod waits for another group than the derived one
         return None
     return f"pod {pod.name}: metadata.annotations[{_LEADER_WORKER_SET}/size]: {_MINIMUM_RULE}"

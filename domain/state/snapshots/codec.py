@@ -1,4 +1,12 @@
-"""The encoding of a State: the contents of a snapshot, and how a copy is made."""
+"""The encoding of a State: the contents of a snapshot, and how a copy is made.
+
+Only what cannot be derived is encoded. Indexes, counts and the order of the queue are built again on
+decoding, so they can change without a new format.
+
+A snapshot is a cache, which a new release may throw away. But a pruned or exported log (a *window*) begins
+with an encoded State, and has no events from which to fold it again. So old formats must stay readable. The
+fields are encoded as an array, without their names: a new field goes to the end, and has a default.
+"""
 
 import msgspec
 
@@ -122,7 +130,9 @@ def format_of(state: State) -> int:
 def encode_state(state: State) -> bytes:
     """Encode `state` as bytes. Equal States give equal bytes, whatever events led to them."""
     image = _to_encoded_state(state)
-    image.specs, image.pods.specs.values = SpecColumns.of(image.pods.specs.values), []
+    # The specs move from the Pods' column into columns of their own, which are more compact.
+    image.specs = SpecColumns.of(image.pods.specs.values)
+    image.pods.specs.values = []
     image.read_objects = {
         kind: [objects[key] for key in sorted(objects)]
         for kind, objects in sorted(state.read_objects.items())
@@ -133,16 +143,21 @@ def encode_state(state: State) -> bytes:
 def copy_state(state: State) -> State:
     """Copy a State by encoding and decoding it, which rebuilds its indexes. Much slower than `State.fork`.
 
-    The copy shares the Pod specs, which are immutable and can be most of a State.
+    The copy shares the Pod specs, which are immutable and can be most of a State. Volumes, devices and the
+    objects that are only read are copied directly, too, which saves encoding and parsing them.
     """
     image = _to_encoded_state(state)
-    specs, image.pods.specs.values = image.pods.specs.values, []
-    copy = _decode_and_rebuild(_encode(image), specs, ClaimIndex(state.volumes.copy(), state.devices.copy()))
+    specs = image.pods.specs.values
+    image.pods.specs.values = []
+    claims = ClaimIndex(state.volumes.copy(), state.devices.copy())
+    copy = _decode_and_rebuild(_encode(image), pod_specs=specs, claims=claims)
     copy.read_objects = {kind: objects.copy() for kind, objects in state.read_objects.items()}
     return copy
 
 
 def _to_encoded_state(state: State) -> _EncodedState:
+    # Pods, groups and nodes keep their order, which is that of their arrival. Where the order of a dict only
+    # shows which events led to it, it is sorted, so that equal States give equal bytes.
     image = _EncodedState(
         format=format_of(state),
         position=state.position,
@@ -174,6 +189,8 @@ def _to_encoded_state(state: State) -> _EncodedState:
     workloads = {group.subject: group.workload for group in groups if group.workload is not None}
     gated = dict(sorted(state.gpu.gated_preemptors.items()))
     short = dict(sorted(state.gpu.short_by_binding.items()))
+    # Use the shortest form that has everything, so that earlier releases can read as many windows as
+    # possible. They encode a window's State again, and refuse it if the bytes differ.
     if gated or short:
         return _EncodedStateWithGangTimes(
             **msgspec.structs.asdict(image),
@@ -188,20 +205,25 @@ def _to_encoded_state(state: State) -> _EncodedState:
 
 def decode_state(body: bytes) -> State:
     """The State that `body` encodes. Raises CorruptLog if `body` is damaged or has another format."""
-    return _decode_and_rebuild(body, None, None)
+    return _decode_and_rebuild(body, pod_specs=None, claims=None)
 
 
 def _decode_and_rebuild(
-    body: bytes, pod_specs: list[SchedulingSpec] | None, claims: ClaimIndex | None
+    body: bytes, *, pod_specs: list[SchedulingSpec] | None, claims: ClaimIndex | None
 ) -> State:
+    """Build a State from `body`. A copy brings its `pod_specs` and `claims` along."""
+    # 1. Decode the records.
     try:
         image = _decode(body)
         composites, groups = image.composites.read(), image.groups.read()
-        names = (*image.groups.keys, *(record.key for record, _ in image.nodes))
         specs = SpecCache()
         if image.specs is not None:
             pod_specs = image.specs.read(specs.intern_spec)
-        image.pods.specs.values = pod_specs or list(map(specs.intern_spec, image.pods.specs.values))
+        if not pod_specs:  # up to version 9, they are in the Pods' column
+            pod_specs = [specs.intern_spec(spec) for spec in image.pods.specs.values]
+        image.pods.specs.values = pod_specs
+        # To save memory, a Pod shares the strings that name its group and its node with these objects.
+        names = (*image.groups.keys, *(record.key for record, _ in image.nodes))
         pods = image.pods.read({name: name for name in names})
     except (msgspec.DecodeError, ValueError) as error:
         raise CorruptLog(f"not a state: {error}") from error
@@ -210,6 +232,7 @@ def _decode_and_rebuild(
             f"a state of format {image.format}, not {FORMAT}: if a later release has pruned or exported "
             "this log, upgrade ganger"
         )
+    # 2. The configuration comes first, since it decides how nodes and Pods are counted.
     state = State()
     state.position, state.at = image.position, image.at
     state.configure(image.config)
@@ -217,6 +240,7 @@ def _decode_and_rebuild(
     if image.observed is not None:
         state.set_observed_cluster(image.observed)
     state.specs = specs
+    # 3. Add groups, nodes, and the records that need no index.
     state.nodes.pods_on_nodes.namespaces.update(image.namespaces)
     if image.workloads:
         for group in (*composites, *groups):
@@ -226,32 +250,44 @@ def _decode_and_rebuild(
     for record, facts in image.nodes:
         state.node_records[record.key] = record
         state.nodes.put(facts)
-    state.absent, state.gpu.vacancies = image.absent, image.vacancies
-    state.gpu.lost_replicas, state.gpu.gated_preemptors = image.lost_replicas, image.gated_preemptors
-    state.gpu.short_by_binding = image.short_by_binding
-    state.gpu.holds, state.gpu.turns, state.gpu.setbacks = image.holds, image.turns, image.setbacks
-    state.gpu.jobs, state.gpu.ahead, state.gpu.failures = image.jobs, image.ahead, image.failures
+    state.absent = image.absent
+    _load_records_of_gpu_policy(state, image)
     state.read_objects = {
-        kind: {each.key: each for each in some} for kind, some in image.read_objects.items()
+        kind: {read.key: read for read in objects} for kind, objects in image.read_objects.items()
     }
     state.other_objects = {kind: {kept.key: kept for kept in objects} for kind, objects in image.kept.items()}
     if claims is None:
         _load_volumes_and_devices(state)
     else:
         state.claims = claims
+    # 4. Add the Pods. Each is counted in its group, on its node and for its claims, so those must be there.
     state.load_pods(pods, image.pods)
     derive_daemon_nominations(state)
     state.priority_classes = image.priority_classes
     state.budgets = {budget.key: budget for budget in image.budgets}
-    state.queue.last_changes[: len(image.last_changes)] = image.last_changes
+    # 5. The queue comes last, since what a refused entity waits for is derived from its Pods.
+    state.queue.last_changes[: len(image.last_changes)] = image.last_changes  # old formats have fewer kinds
     for entity in image.entities:
-        state.queue.put(
-            entity, refused_request_of(state, entity) if entity.verdict is not LastOutcome.UNTRIED else None
-        )
+        is_untried = entity.verdict is LastOutcome.UNTRIED
+        state.queue.put(entity, None if is_untried else refused_request_of(state, entity))
     return state
 
 
+def _load_records_of_gpu_policy(state: State, image: _EncodedStateWithGangTimes) -> None:
+    state.gpu.vacancies = image.vacancies
+    state.gpu.lost_replicas = image.lost_replicas
+    state.gpu.gated_preemptors = image.gated_preemptors
+    state.gpu.short_by_binding = image.short_by_binding
+    state.gpu.holds = image.holds
+    state.gpu.turns = image.turns
+    state.gpu.setbacks = image.setbacks
+    state.gpu.jobs = image.jobs
+    state.gpu.ahead = image.ahead
+    state.gpu.failures = image.failures
+
+
 def _load_volumes_and_devices(state: State) -> None:
+    """Parse volumes and devices from their manifests, which are all that an encoded State has of them."""
     for kind, objects in state.other_objects.items():
         if (facts := state.volume_or_device_store(kind)) is not None:
             for kept in objects.values():
