@@ -87,7 +87,8 @@ def next_decision_time(state: State, now: int) -> int | None:
 def with_scheduler_version(scheduler: str, payloads: Sequence[Payload]) -> tuple[Payload, ...]:
     """Return a decision's events with the scheduler version replaced, to compare them with a logged batch."""
     return tuple(
-        replace(each, scheduler=scheduler) if isinstance(each, GroupAttempted) else each for each in payloads
+        replace(payload, scheduler=scheduler) if isinstance(payload, GroupAttempted) else payload
+        for payload in payloads
     )
 
 
@@ -102,21 +103,21 @@ def decide_for(state: State, entity: Entity, now: int) -> Decision:
         waiting = [pod for leaf in tree.leaves() for pod in sorted_pending_pods(state, leaf)]
         try_by = partial(_try_tree, entity=entity, tree=tree, waiting=waiting, now=now)
     result = _try_with_placement_preferences(policy_of(state), entity, try_by)
-    # 2. Turn the findings into events. In a real cluster, a placed Pod is only assumed: it is bound later.
+    # 2. Turn the findings into events.
     attempt = _attempt_event(state, entity, now, result)
-    evictions = tuple(_eviction_events(state, entity, waiting[0], result, now))
-    bindings = [
-        (PodAssumed if state.schedules or pod.key in result.assumed else PodBound)(
-            pod=pod.key, uid=pod.uid, group=pod.group, node=node
-        )
-        for pod, node in result.bindings
-    ]
+    scheduler = waiting[0].spec.scheduler  # a tree whose Pods name different schedulers evicts nothing
+    evictions = tuple(_eviction_events(state, entity, scheduler, result, now))
+    bindings = _binding_events(state, result)
     claims = [_with_claim_creation_time(event, now) for event in result.claims]
     nominations = _nomination_events(state, entity, waiting, result)
     # 3. Record which Pods, groups and nodes the decision relies on, for `commit_check`.
     nodes = {node for _, node in result.bindings}
     if evictions and result.nominations is not None:
+        # A nomination alone is only a hint. But Pods must not be evicted for room that another Pod has taken.
         nodes.update(result.nominations.values())
+    domain_nodes: frozenset[str] = frozenset()
+    if tree is not None:
+        domain_nodes = frozenset(_nodes_that_pin_topology_domain(state, tree))
     return Decision(
         snapshot=state.position,
         at=now,
@@ -126,7 +127,7 @@ def decide_for(state: State, entity: Entity, now: int) -> Decision:
         nodes=frozenset(nodes),
         victims=frozenset(eviction.pod for eviction in evictions),
         cause=state.queue.last_wake_position(entity),
-        domain_nodes=frozenset() if tree is None else frozenset(_nodes_that_pin_topology_domain(state, tree)),
+        domain_nodes=domain_nodes,
         rules=inter_pod_rules_apply(state, waiting),
         claims=state.has_claims(waiting),
     )
@@ -156,6 +157,7 @@ class _AttemptResult(msgspec.Struct, frozen=True):
     pauses: tuple[PreemptionPaused, ...] = ()
 
     def with_reserved_claims(self, usage: NodeUsage) -> "_AttemptResult":
+        """Add the volumes and devices that the placed Pods have reserved in `usage`."""
         if usage.claims is None:
             return self
         return replace(
@@ -168,29 +170,50 @@ def _try_with_placement_preferences(
 ) -> _AttemptResult:
     """Return the attempt on the most preferred set of nodes that has room, else the attempt on all nodes.
 
-    If the Pods fit without preemption, no Pod is evicted just to get preferred nodes.
+    Only the policy `gpu` has preferences. For example, it avoids a node to which a binding was refused.
     """
     baseline = try_by(policy)
-    if not (baseline.bindings or baseline.victims) or not (
-        preferences := policy.variants_on_preferred_nodes(entity)
-    ):
+    if not baseline.bindings and not baseline.victims:
+        return baseline  # fewer nodes would not have more room
+    preferences = policy.variants_on_preferred_nodes(entity)
+    if not preferences:
         return baseline
 
     def count_new_victims(attempt: _AttemptResult) -> int:
-        return 0 if attempt.bindings else sum(pod.deletion is None for pod in attempt.victims)
+        if attempt.bindings:
+            return 0
+        return sum(pod.deletion is None for pod in attempt.victims)  # the others are ending anyway
 
     def has_room(preference: Policy) -> bool:
-        other = try_by(preference)
-        must_be_cheap = baseline.bindings or not preference.is_worth_victims
-        is_too_costly = must_be_cheap and count_new_victims(other) > count_new_victims(baseline)
-        return bool(other.bindings or (other.victims and not is_too_costly))
+        attempt = try_by(preference)
+        if attempt.bindings:
+            return True
+        if not attempt.victims:
+            return False
+        if preference.is_worth_victims and not baseline.bindings:
+            return True  # the Pods must preempt in any case, and these nodes are worth more victims
+        # No further Pod is evicted just to get preferred nodes.
+        return count_new_victims(attempt) <= count_new_victims(baseline)
 
     # Each set of nodes contains the set before it, so a bisection finds the first set that has room.
     first = bisect_left(preferences, True, key=has_room)
     return try_by(preferences[first]) if first < len(preferences) else baseline
 
 
+def _binding_events(state: State, result: _AttemptResult) -> list[PodBound | PodAssumed]:
+    """Bind the placed Pods, or only assume those whose binding takes time and can still fail."""
+    is_real_cluster = bool(state.schedules)  # there, the API server binds, and only after the commit
+    events: list[PodBound | PodAssumed] = []
+    for pod, node in result.bindings:
+        if is_real_cluster or pod.key in result.assumed:
+            events.append(PodAssumed(pod=pod.key, uid=pod.uid, group=pod.group, node=node))
+        else:
+            events.append(PodBound(pod=pod.key, uid=pod.uid, group=pod.group, node=node))
+    return events
+
+
 def _with_claim_creation_time(event: ClaimPayload, now: int) -> ClaimPayload:
+    """Give a ResourceClaim that the attempt creates its `creationTimestamp`, as the API server would."""
     if not isinstance(event, ResourceClaimAdded):
         return event
     claim = msgspec.json.decode(event.object)
@@ -201,7 +224,10 @@ def _with_claim_creation_time(event: ClaimPayload, now: int) -> ClaimPayload:
 def _nomination_events(
     state: State, entity: Entity, waiting: Sequence[Pod], result: _AttemptResult
 ) -> Iterator[PodNominated]:
-    """The changes of nominated nodes, except for the Pods that were placed or skipped."""
+    """The changes of nominated nodes. A Pod that was tried and has no new nomination loses its old one.
+
+    A placed Pod needs no event, since its binding ends its nomination. A skipped Pod was not tried.
+    """
     if result.nominations is not None:
         placed_or_skipped = {*(pod.key for pod, _ in result.bindings), *result.skipped}
         tried = (pod for pod in waiting if pod.key not in placed_or_skipped)
@@ -209,26 +235,27 @@ def _nomination_events(
 
 
 def _eviction_events(
-    state: State, entity: Entity, first: Pod, result: _AttemptResult, now: int
+    state: State, entity: Entity, scheduler: str, result: _AttemptResult, now: int
 ) -> Iterator[PodEvicted]:
-    kind = entity.name.partition("/")[0].lower()
-    scheduler = first.spec.scheduler
     for pod in result.victims:
-        if pod.deletion is None and pod.node is not None:
-            released = policy_of(state).is_evicted_as_incomplete_gang(pod, now)
-            yield PodEvicted(
-                at=now,
-                grace=pod.spec.grace,
-                group=pod.group,
-                message=texts.gang_released_text(scheduler)
-                if released
-                else texts.victim_disruption_text(scheduler, kind),
-                node=pod.node,
-                pod=pod.key,
-                preemptor=entity.name,
-                released=released,
-                uid=pod.uid,
-            )
+        if pod.deletion is not None or pod.node is None:
+            continue  # a victim that is terminating already is waited for, but not deleted a second time
+        released = policy_of(state).is_evicted_as_incomplete_gang(pod, now)
+        if released:
+            message = texts.gang_released_text(scheduler)
+        else:
+            message = texts.victim_disruption_text(scheduler, entity.kind.lower())
+        yield PodEvicted(
+            at=now,
+            grace=pod.spec.grace,
+            group=pod.group,
+            message=message,
+            node=pod.node,
+            pod=pod.key,
+            preemptor=entity.name,
+            released=released,
+            uid=pod.uid,
+        )
 
 
 def _attempt_event(state: State, entity: Entity, now: int, result: _AttemptResult) -> GroupAttempted:
@@ -248,7 +275,9 @@ def _attempt_event(state: State, entity: Entity, now: int, result: _AttemptResul
         snapshot=state.position,
         victims=tuple(pod.key for pod in result.victims),
     )
-    # An attempt that only repeats its findings refers to the earlier event, so the log stays small.
+    # An attempt that only repeats its findings refers to the earlier event, so the log stays small. The
+    # reducer writes no conditions for it. So it may not follow a change of the entity's own Pods or groups,
+    # which may need theirs.
     unchanged = entity.verdict is not LastOutcome.UNTRIED and entity.changed <= entity.snapshot
     if unchanged and findings_digest(attempt) == entity.findings:
         return GroupAttempted(
@@ -267,21 +296,23 @@ def _try_pod(policy: Policy, entity: Entity, now: int) -> _AttemptResult:
     state, pod = policy.state, policy.state.pods[entity.key]
     usage = policy.node_usage_for(entity, [pod], now)
     ((_, shape),) = pods_with_shapes(state, [pod])
-    # 1. The Pod takes its nominated node if it fits there, else the node with the best score.
+    # 1. The Pod takes its nominated node if it fits there, since preemption has made room for it there.
+    # Otherwise it takes the node with the best score.
     nominated = nominated_row_if_fits(usage, pod, shape)
-    if nominated is not None:
+    if nominated is None:
+        rows = place_pods(usage, shape, 1)
+    else:
         usage.assume(nominated, shape)
-    rows = place_pods(usage, shape, 1) if nominated is None else [nominated]
+        rows = [nominated]
     if rows:
-        return _AttemptResult("scheduled", bindings=((pod, usage.names[rows[0]]),)).with_reserved_claims(
-            usage
-        )
+        node = usage.names[rows[0]]
+        return _AttemptResult("scheduled", bindings=((pod, node),)).with_reserved_claims(usage)
     # 2. The Pod fits on no node: collect the reasons of the filters.
     diagnosis = diagnose_unschedulable(usage, shape)
-    if diagnosis.failed:
+    if diagnosis.failed:  # a filter's error says nothing about room, so nothing is evicted for it
         fault = Fault(TreeRule.FILTER, diagnosis.message)
         return _AttemptResult("error", fault=fault, shapes=(_shape_finding(shape, diagnosis, (pod.key,)),))
-    if not diagnosis.total:
+    if not diagnosis.total:  # without any node, kube-scheduler's message has no part about preemption
         return _AttemptResult("unschedulable", shapes=(_shape_finding(shape, diagnosis, (pod.key,)),))
     # 3. Look for a node on which preemption makes the Pod fit.
     preemption = preempt_for_pod(policy, entity, diagnosis, now)
@@ -299,7 +330,9 @@ def _refused_attempt_result(
     skipped: tuple[str, ...] = (),
     claims: tuple[DevicesDeallocated, ...],
 ) -> _AttemptResult:
-    until = answer.pauses_until
+    pauses: tuple[PreemptionPaused, ...] = ()
+    if answer.pauses_until is not None:
+        pauses = (PreemptionPaused(entity=entity.name, until=answer.pauses_until),)
     return _AttemptResult(
         "waitingOnPreemption" if answer.waits_for_victims else "unschedulable",
         groups=groups,
@@ -309,30 +342,36 @@ def _refused_attempt_result(
         preemption=PreemptionFinding(answer=answer.answer.value, message=answer.text),
         victims=answer.victims,
         claims=claims,
-        pauses=() if until is None else (PreemptionPaused(entity=entity.name, until=until),),
+        pauses=pauses,
     )
 
 
 def _try_tree(policy: Policy, entity: Entity, tree: Tree, waiting: Sequence[Pod], now: int) -> _AttemptResult:
     """Try to place a group tree's pending Pods. Terminating Pods are validated, but not placed."""
     state = policy.state
-    # 1. Check that the groups and Pods agree, for example on their scheduler name.
+    # 1. Check that the groups and Pods agree, for example on their scheduler name. A tree is tried with one
+    # profile and one priority. So, as in kube-scheduler, one Pod that differs is an error for all.
     fault = find_tree_fault(state, tree, waiting)
     if fault is not None:
         failed = tree_error_outcome(policy.prepare_tree(tree, pods_with_shapes(state, waiting)), fault)
         return _AttemptResult("error", fault=fault, groups=group_findings(state, failed, None))
     # 2. Prepare the tree, and a node usage in which capacity that is reserved for others counts as used.
-    members = [pod for pod in waiting if pod.deletion is None]
+    members = [pod for pod in waiting if pod.deletion is None]  # the API server binds no terminating Pod
     skipped = tuple(pod.key for pod in waiting if pod.deletion is not None)
     tried = pods_with_shapes(state, members)
     root = policy.prepare_tree(tree, tried)
     usage = policy.node_usage_for(entity, members, now)
-    # 3. Place the groups, each all or nothing. Stand-ins for followers are placed, but never bound.
+    # 3. Place the groups, each all or nothing.
     outcome = fit_tree(state, root, usage)
     if outcome.status is GroupStatus.ERROR:
         groups, shapes = group_findings(state, outcome, None), shape_findings(outcome)
         return _AttemptResult("error", fault=outcome.fault, groups=groups, shapes=shapes, skipped=skipped)
     if outcome.succeeded:
+        # Under the policy `gpu`, stand-ins check that there is room for followers that do not exist yet.
+        # They are not in the State, and cannot be bound.
+        bindings = tuple(
+            (placed.pod, placed.node) for placed in outcome.placed if placed.pod.key in state.pods
+        )
         return _AttemptResult(
             "scheduled",
             lean=outcome.lean,
@@ -340,9 +379,7 @@ def _try_tree(policy: Policy, entity: Entity, tree: Tree, waiting: Sequence[Pod]
             groups=group_findings(state, outcome, None),
             shapes=shape_findings(outcome),
             skipped=skipped,
-            bindings=tuple(
-                (placed.pod, placed.node) for placed in outcome.placed if placed.pod.key in state.pods
-            ),
+            bindings=bindings,
         ).with_reserved_claims(usage)
     # 4. The tree does not fit: find out whether it would fit after preemption.
     answer = preempt_for_group(policy, entity, tried, partial(_retry_tree_without_victims, state, root), now)
@@ -362,15 +399,17 @@ def _try_tree(policy: Policy, entity: Entity, tree: Tree, waiting: Sequence[Pod]
 def _unused_claim_deallocations(state: State, refused: GroupOutcome) -> tuple[DevicesDeallocated, ...]:
     """Return events that deallocate a refused group's unused ResourceClaims.
 
-    As in kube-scheduler 1.37, there are none for group trees or with a topology constraint.
+    An allocated claim ties its Pods to the nodes of its devices. Without it, the next attempt can choose
+    other nodes. As in kube-scheduler 1.37, there are no events for group trees or with a topology constraint.
     """
     group = refused.branch.group
     if group.topology_key is not None:
         return ()
-    unused = [each for misfit in refused.misfits for each in misfit.diagnosis.deallocations]
+    unused = [event for misfit in refused.misfits for event in misfit.diagnosis.deallocations]
+    # The members share the claims of the group itself, so these are unused only while no member has a node.
     if group.entries and not state.members_of(group.key).bound:
         unused += (DevicesDeallocated(claim=key) for key in state.devices.claims_reserved_only_for(group.uid))
-    return tuple(dict.fromkeys(unused))
+    return tuple(dict.fromkeys(unused))  # each claim once, and in a fixed order, which a set would not have
 
 
 def _retry_tree_without_victims(state: State, root: GroupToTry, usage: NodeUsage) -> Rerun:
@@ -394,7 +433,8 @@ def _retry_tree_without_victims(state: State, root: GroupToTry, usage: NodeUsage
 
 def _nodes_that_pin_topology_domain(state: State, tree: Tree, *, constrained: bool = False) -> Iterator[str]:
     """The nodes of the bound members that decide the topology domain of a group in `tree`."""
-    constrained = constrained or tree.group.topology_key is not None
+    if tree.group.topology_key is not None:
+        constrained = True  # a group's constraint holds for all Pods below it
     if constrained and tree.group.kind == POD_GROUP:
         yield from (str(state.pods[key].node) for key in state.members_of(tree.group.key).bound)
     for child in tree.children:
@@ -413,18 +453,22 @@ def _walk_group_findings(
     state: State, outcome: GroupOutcome, parent: str | None, answer: str | None
 ) -> Iterator[GroupFinding]:
     group, refused = outcome.branch.group, outcome.status is GroupStatus.UNSCHEDULABLE
-    leaf = outcome.branch.is_leaf
-    own_refusal = leaf and refused and outcome.refused_with is None
-    if leaf:
+    fitted: tuple[str, ...] = ()
+    if outcome.branch.is_leaf:
         created = outcome.branch.bound + len(state.members_of(group.key).pending)
+        if refused and outcome.refused_with is None:  # if an ancestor was refused, they count as untried
+            fitted = tuple(placed.pod.key for placed in outcome.placed)
     else:
-        created = len(outcome.branch.children)
+        created = len(outcome.branch.children)  # the members of a composite are its child groups
+    message = outcome.text
+    if refused and answer:  # preemption runs once for the tree, and each refused group shows its result
+        message = texts.append_preemption_result(outcome.text, answer)
     yield GroupFinding(
         created=created,
         domain=outcome.domain,
-        fitted=tuple(placed.pod.key for placed in outcome.placed) if own_refusal else (),
+        fitted=fitted,
         group=group.subject,
-        message=texts.append_preemption_result(outcome.text, answer) if refused and answer else outcome.text,
+        message=message,
         minimum=group.min_count,
         parent=parent,
         placed=len(outcome.placed),
@@ -448,6 +492,7 @@ def shape_findings(outcome: GroupOutcome) -> tuple[ShapeFinding, ...]:
     for below in outcome.walk_outcomes():
         merged: dict[tuple[PodShape, str], UnfitMembers] = {}
         for misfit in below.misfits:
+            # With its claims, each Pod has a shape of its own, and would get a finding of its own.
             key = (misfit.shape.without_claims, misfit.diagnosis.message)
             if key in merged:
                 merged[key].pods.extend(misfit.pods)

@@ -17,7 +17,13 @@ class QuorumCheck(enum.Enum):
 
 
 def check_quorum(minimum: int, scheduled: int, remaining: int) -> QuorumCheck:
-    """Return MET if `scheduled` reaches `minimum`, POSSIBLE if it still can, else IMPOSSIBLE."""
-    if remaining + scheduled < minimum:
+    """Return MET if `scheduled` reaches `minimum`, POSSIBLE if it still can, else IMPOSSIBLE.
+
+    `scheduled` counts the members that were placed in this attempt, and those that were on nodes before. So a
+    running gang can replace one Pod. `remaining` counts the members that have not been tried yet.
+    """
+    if scheduled + remaining < minimum:  # even if all others fit, so the attempt need not try them
         return QuorumCheck.IMPOSSIBLE
-    return QuorumCheck.POSSIBLE if scheduled < minimum else QuorumCheck.MET
+    if scheduled < minimum:
+        return QuorumCheck.POSSIBLE
+    return QuorumCheck.MET

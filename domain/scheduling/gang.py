@@ -1,5 +1,9 @@
 """Gang scheduling: try the members of one PodGroup, all or nothing.
 
+A member that fits is *assumed*: it counts in a scratch copy of the node usage, so that later members see less
+room. As in kube-scheduler, no member is moved afterwards. So a gang can be refused although another choice of
+nodes would fit. Members beyond minCount take what fits, and do no harm if they do not fit.
+
 Source: kube-scheduler 1.37, PodGroup scheduling cycle and GangScheduling's PlacementFeasible; KEP-4671.
 """
 
@@ -20,6 +24,7 @@ from ganger.domain.scheduling.diagnosis import Diagnosis, diagnose_unschedulable
 from ganger.domain.scheduling.nominated_nodes import nominated_row_if_fits
 
 Member: TypeAlias = tuple[Pod, PodShape]
+"""A Pod, and the fields of it that filters and scores read. Members with equal shapes share one object."""
 
 
 class UnfitMembers(msgspec.Struct):
@@ -70,33 +75,46 @@ def try_pod_group(
         return result
     start = 0
     while start < len(members) and (most is None or len(result.placed) < most):
-        # 2. A member takes its nominated node if it fits there.
+        # 2. A member takes its nominated node if it fits there, since preemption has made room for it there.
         if _try_nominated_node(usage, members[start], result):
             start += 1
             continue
-        # 3. Consecutive members of one shape are placed together, up to a member with a nominated node.
-        shape = members[start][1]
-        end = start + 1
-        while end < len(members) and members[end][1] is shape and members[end][0].nominated is None:
-            end += 1
+        # 3. Consecutive members of one shape are placed together. This is the fast path for large gangs: they
+        # get the same nodes as one by one, but the nodes are not filtered and scored anew for each.
+        _, shape = members[start]
+        end = _end_of_run(members, start, shape)
         if most is not None:
             end = min(end, start + most - len(result.placed))
-        stopped_at = _try_members_of_shape(usage, members[start:end], shape, minimum, needed, result)
-        # 4. If the minimum is out of reach or a filter has failed, forget all assumed members.
-        if stopped_at is not None:
-            result.text = texts.min_count_unmet_text(minimum, result.scheduled, result.remaining)
-            if (
-                check_quorum(minimum, result.scheduled, result.remaining) is not QuorumCheck.IMPOSSIBLE
-                and needed
-            ):
-                result.text = texts.NEEDED_MEMBER
-            result.untried = [pod for pod, _ in members[start + stopped_at :]]
+        tried = _try_members_of_shape(usage, members[start:end], shape, minimum, needed, result)
+        # 4. If the gang has failed, forget all assumed members: a part of a gang would only block nodes.
+        if tried is not None:
+            result.text = _refusal_text(result, minimum, needed)
+            result.untried = [pod for pod, _ in members[start + tried :]]
             _undo_placements(usage, members, result)
             return result
         start = end
+    # Only a member that does not fit can put the minimum out of reach, and each such member was checked.
     result.untried = [pod for pod, _ in members[start:]]
     result.succeeded = True
     return result
+
+
+def _end_of_run(members: Sequence[Member], start: int, shape: PodShape) -> int:
+    """Return the index after the last member that can be placed together with the member at `start`."""
+    for index in range(start + 1, len(members)):
+        pod, its_shape = members[index]
+        if its_shape is not shape:
+            return index
+        if pod.nominated is not None:  # it must try its nominated node first, which a run does not do
+            return index
+    return len(members)
+
+
+def _refusal_text(result: LeafResult, minimum: int, needed: AbstractSet[str]) -> str:
+    is_out_of_reach = check_quorum(minimum, result.scheduled, result.remaining) is QuorumCheck.IMPOSSIBLE
+    if needed and not is_out_of_reach:  # enough members might fit, so the text about minCount would be wrong
+        return texts.NEEDED_MEMBER
+    return texts.min_count_unmet_text(minimum, result.scheduled, result.remaining)
 
 
 def _try_nominated_node(usage: NodeUsage, member: Member, result: LeafResult) -> bool:
@@ -132,19 +150,27 @@ def _try_members_of_shape(
         return None
     misfit = UnfitMembers(shape, diagnose_unschedulable(usage, shape), [], after=len(result.placed))
     result.misfits.append(misfit)
-    for index in range(len(rows), len(run)):
-        misfit.pods.append(run[index][0])
+    # They are counted one by one, since kube-scheduler stops at the member with which the gang fails. Its
+    # message has the counts of that moment, and the later members have the condition of untried Pods.
+    for tried, (pod, _) in enumerate(run[len(rows) :], start=len(rows) + 1):
+        misfit.pods.append(pod)
         result.remaining -= 1
-        if (
-            misfit.diagnosis.failed
-            or run[index][0].key in needed
-            or check_quorum(minimum, result.scheduled, result.remaining) is QuorumCheck.IMPOSSIBLE
-        ):
-            return index + 1
+        if misfit.diagnosis.failed:  # an error of a filter ends the attempt, even if the minimum is met
+            return tried
+        if pod.key in needed:  # no other member can stand in for it
+            return tried
+        if check_quorum(minimum, result.scheduled, result.remaining) is QuorumCheck.IMPOSSIBLE:
+            return tried
     return None
 
 
 def _undo_placements(usage: NodeUsage, members: Sequence[Member], result: LeafResult) -> None:
+    """Take the placed members out of `usage`, which the other groups of a tree go on to use."""
     shapes = {pod.key: shape for pod, shape in members}
-    for shape, alike in groupby(reversed(result.placed), key=lambda each: shapes[each[0].key]):
+
+    def shape_of(placement: tuple[Pod, int]) -> PodShape:
+        pod, _ = placement
+        return shapes[pod.key]
+
+    for shape, alike in groupby(reversed(result.placed), key=shape_of):
         usage.unassume_all([row for _, row in alike], shape)
