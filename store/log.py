@@ -1,5 +1,13 @@
 """The event log of one stream: append, read, history by subject.
 
+An append is one transaction, which moves the stream's head. Either it locks the stream first, or it is a
+single statement that does nothing if the head has moved. So positions have no gaps, and an event never
+changes once it is committed. A read therefore needs no lock, and can use a transaction for each page. Only
+two things take events away: a prune removes the oldest, and a store that goes back loses the newest.
+
+A long question reads the same events many times. So reads go through `memory_of(self)`, which is given the
+function that queries the store. Unless the thread is in a block of `remembering_reads`, it only calls that.
+
 All questions import this module, also those about a file, whose log stays in memory. So it does not import
 SQLAlchemy: it gets its statements from its store.
 """
@@ -103,11 +111,16 @@ class EventLog:
         self.stream = stream
         self.seen = RewindDetector(stream)
         self._appending = threading.RLock()
+        """Guards the fields below."""
         self._writing: _PendingWrite | None = None
+        """What the running append has sent, to find out after a lost connection whether it was committed."""
         self._held: _HeldLock | None = None
-        self._head: StreamRow | None = None  # as last seen; checked when it is used
-        self._known: dict[str, int] = {}
-        self._forgotten = 0  # of the head for which `_known` is right
+        self._head: StreamRow | None = None
+        """The head after this object's last append. It may be outdated, so a write that uses it checks it."""
+        self._object_ids: dict[str, int] = {}
+        """A cache of the numbers under which the index has the subjects."""
+        self._forgotten = 0
+        """How many ids had been pruned when that cache was begun."""
 
     @cached_property
     def _reader(self) -> "StreamReader":
@@ -124,8 +137,7 @@ class EventLog:
             yield view
 
     def is_fork(self) -> bool:
-        memory = memory_of(self)
-        return self._fetch_is_fork() if memory is None else memory.fact(self._fetch_is_fork)
+        return memory_of(self).fact(self._fetch_is_fork)
 
     def _fetch_is_fork(self) -> bool:
         with self.store.read_transaction() as connection:
@@ -194,21 +206,23 @@ class EventLog:
         with self._appending:
             self._writing = None
             try:
-                needs_lock = check or alongside or self._held
-                outcomes = None if needs_lock else self._try_append_without_lock(batches, expected)
+                outcomes = None
+                # The callbacks must run before the commit, and a single statement commits at once.
+                if check is None and alongside is None and self._held is None:
+                    outcomes = self._try_append_without_lock(batches, expected)
                 if outcomes is None:
                     outcomes = self._append_locked(batches, expected, check, alongside)
             except ConnectionLost:
                 self._head = None
                 outcomes = self._retry_lost_append(batches, expected, check, alongside)
             except BaseException:
-                self._head = None
+                self._head = None  # it may be outdated, so the next append reads it under the lock
                 raise
         newest = 0
         for outcome in outcomes:
             if isinstance(outcome, Appended) and outcome.last > newest:
                 newest = outcome.last
-        if newest:
+        if newest:  # 0 if the log has refused all batches
             self.store.change_feed.announce_append(self.stream, newest)
         return outcomes
 
@@ -238,18 +252,19 @@ class EventLog:
         return chain.from_iterable(self._scan_pages(after, until))
 
     def _scan_pages(self, after: int, until: int | None) -> Iterator[list[CheckedEvent]]:
-        seen = self.seen.head
+        seen = self.seen.head  # before the transaction, since other threads may see later commits than it
         with self._translate_store_removal(), self.store.read_transaction() as connection:
             base, head = self._reader.start_and_head(connection)
             self._check_not_rewound(connection, seen, head)
-            after = after or base.position
+            if after == 0:  # this asks for all events that are left, so a prune is no error
+                after = base.position
             if after < base.position:
                 raise before_log_start_error(after, base.position)
             stop = head.position if until is None else min(until, head.position)
             page = self._read_page(connection, after, stop)
         # Events below the head never change, so separate transactions read the same state of the log.
         while after < stop:
-            if not page:
+            if not page:  # events have vanished since the head was read
                 self.head()  # raises if a followed log went back
                 raise before_log_start_error(after + 1, self.position_before_start())  # it was just pruned
             yield page
@@ -278,9 +293,7 @@ class EventLog:
 
     def scan_positions(self, positions: Sequence[int]) -> list[CheckedEvent]:
         """Read as `events_at_positions` does, but return the damage of an event instead of raising it."""
-        if (memory := memory_of(self)) is None:
-            return self._fetch_positions(positions)
-        return memory.events_at(positions, self._fetch_positions)
+        return memory_of(self).events_at(positions, self._fetch_positions)
 
     def line_sizes(self, positions: Iterable[int]) -> Counter[int]:
         """Return the bytes of the stored event at each position, without loading it; 0 if there is none."""
@@ -319,12 +332,14 @@ class EventLog:
         The cost depends on the number of such events, not on the length of the log.
         """
         found: Iterable[CheckedEvent]
-        memory = memory_of(self)
-        if memory is None or (known := memory.positions_of(subject, after, until)) is None:
+        positions = memory_of(self).positions_of(subject, after, until)
+        if positions is None:
             found = self._scan_matching_events({"subject": subject}, after, until, limit, newest_first)
+        elif newest_first:
+            newest = positions[::-1][:limit]
+            found = reversed(self.scan_positions(newest))  # a scan is always in the order of the log
         else:
-            step = -1 if newest_first else 1
-            found = self.scan_positions(known[::step][:limit])[::step]
+            found = self.scan_positions(positions[:limit])
         yield from self._require_intact(found, may_skip=True)
 
     def events_with_their_subject(
@@ -361,7 +376,7 @@ class EventLog:
                 keys = self._reader.search_object_keys(
                     connection, kind, part, namespace=namespace, limit=page, newest_first=newest_first
                 )
-            yield from (each for each in keys if each not in yielded)
+            yield from (key for key in keys if key not in yielded)  # each query begins at the first key again
             if len(keys) < page:
                 return
             yielded.update(keys)
@@ -389,12 +404,12 @@ class EventLog:
 
     def head_before_start(self) -> LogHead:
         """Return the position, hash and time that precede the first event. Pruning advances them."""
-        memory = memory_of(self)
-        return self._fetch_start() if memory is None else memory.fact(self._fetch_start)
+        return memory_of(self).fact(self._fetch_start)
 
     def _fetch_start(self) -> LogHead:
         with self.store.read_transaction() as connection:
-            return self._reader.start_and_head(connection)[0]
+            start, _ = self._reader.start_and_head(connection)
+        return start
 
     def read_start(self) -> LogStart | None:
         """Return the State at which a pruned or partial log starts; None for a log from position 1."""
@@ -403,9 +418,11 @@ class EventLog:
         if stored is None:
             return None
         digest = chained_hash(GENESIS, stored.start.line)
-        if stored.line_hash is None:
-            digest = reduce(chained_hash, (each.line for each in self.retained_old_events()), digest)
-        if digest != (stored.line_hash or stored.start_hash):
+        expected = stored.line_hash
+        if expected is None:  # releases up to 0.5.0 stored only one hash, of the State and the old events
+            digest = reduce(chained_hash, (event.line for event in self.retained_old_events()), digest)
+            expected = stored.start_hash
+        if digest != expected:
             if self._fetch_start().position != stored.start.head.position:  # it was just pruned
                 return self.read_start()
             raise DamagedEvent(self.stream, stored.start.head.position, WRONG_START_HASH)
@@ -418,18 +435,18 @@ class EventLog:
     def scan_retained_old_events(self) -> Iterator[CheckedEvent]:
         """Read as `retained_old_events` does, but yield the damage of an event instead of raising it."""
         with self.store.read_transaction() as connection:
-            base = self._reader.start_and_head(connection)[0]
+            base, _ = self._reader.start_and_head(connection)
             listed = self._reader.retained_event_checksums(connection)
-        if listed is None:
+        if listed is None:  # the log was never pruned, so it has no old events but those that it needs
             yield from self._scan_matching_events({}, 0, base.position, None, newest_first=False)
             return
-        positions = sorted(listed)
+        positions = sorted(listed)  # the store can have others, which a prune has yet to delete
         for first in range(0, len(positions), PAGE):
             yield from self.scan_positions(positions[first : first + PAGE])
 
     def read_start_with_events(self) -> LogStartWithEvents | None:
         """Return a partial log's start State and retained old events; None for a log from position 1."""
-        with self.consistent_view() as now:
+        with self.consistent_view() as now:  # or a prune could come between the two reads
             start = now.read_start()
             if start is None:
                 return None
@@ -439,7 +456,7 @@ class EventLog:
 
     def head(self) -> LogHead:
         """Return the position, hash and time of the newest event; position 0 if the log is empty."""
-        seen = self.seen.head
+        seen = self.seen.head  # before the transaction, since other threads may see later commits than it
         with self._translate_store_removal(), self.store.read_transaction() as connection:
             head = self._reader.head(connection)
             self._check_not_rewound(connection, seen, head)
@@ -457,9 +474,7 @@ class EventLog:
 
         A damaged event can be on the wrong side of that position, but no intact event.
         """
-        if (memory := memory_of(self)) is None:
-            return self._search_time(at)
-        return memory.position_at(at, self._search_time, self._fetch_positions)
+        return memory_of(self).position_at(at, self._search_time, self._fetch_positions)
 
     def _search_time(self, at: int) -> int:
         with self.store.read_transaction() as connection:
@@ -468,17 +483,25 @@ class EventLog:
     def _try_append_without_lock(
         self, batches: Sequence[EventBatch], expected: int | None
     ) -> list[AppendOutcome] | None:
-        """Append optimistically at the cached head; None, with nothing written, if a lock is needed."""
+        """Append optimistically at the cached head; None, with nothing written, if a lock is needed.
+
+        This fast path takes one round trip to PostgreSQL. It never raises a conflict, since the cached head
+        may be outdated: all doubtful cases are left to `_append_locked`.
+        """
         limit = self.store.backend.unlocked_limit
-        if not limit or self._head is None or expected not in (None, self._head.position):
+        if not limit or self._head is None:
             return None
-        if self.seen.loss is not None or self.seen.head.position > self._head.position:
+        if expected is not None and expected != self._head.position:
             return None
-        if sum(len(b.drafts) for b in batches) > limit:
+        if self.seen.loss is not None:  # the store went back, for which `_append_locked` raises the error
             return None
-        look_up = self.store.unchecked_read_transaction  # the write checks the release
+        if self.seen.head.position > self._head.position:  # a read has shown that the cached head is outdated
+            return None
+        if sum(len(batch.drafts) for batch in batches) > limit:
+            return None
+        look_up = self.store.unchecked_read_transaction  # the write checks that no later release is needed
         pending, outcomes = self._prepare_rows_and_outcomes(self._head, batches, look_up)
-        if not pending:
+        if not pending:  # without a write, nothing would confirm the head on which these outcomes rest
             return None
         self._writing = pending.head, outcomes
         if not self.store.write_if_head_unchanged(pending.to_rows()):
@@ -502,6 +525,7 @@ class EventLog:
         with self._lock_stream() as (connection, head):
             if lost is not None:
                 last, outcomes = lost
+                # A hash covers all events up to its own, so it shows that the whole append is there.
                 if self._reader.hash_at(connection, last.position) == last.hash:
                     return outcomes
             if head.damage is not None:
@@ -515,7 +539,7 @@ class EventLog:
                 self._writing = pending.head, outcomes
                 self.store.backend.write_rows(connection, pending.to_rows())
             else:
-                self.store.require_not_upgraded(connection)
+                self.store.require_not_upgraded(connection)  # `write_rows` would have checked it
             if check is not None:
                 check(outcomes)
             if alongside is not None:
@@ -540,6 +564,7 @@ class EventLog:
         except StoreError as error:
             if self._writing is None or isinstance(error, StoreWentBack):
                 raise
+            # Rows were sent, and it is still unknown whether they were committed.
             raise ConnectionLost(
                 f"{error}; check whether the change was made before you try again"
             ) from error
@@ -547,13 +572,14 @@ class EventLog:
     def _check_not_rewound(self, connection: "Connection", seen: LogHead, stored: LogHead) -> None:
         if not self._is_followed:
             return
-        if stored == seen:
+        if stored == seen:  # nothing is missing now, but a loss that was noticed earlier is final
             self.seen.raise_if_rewound()
         else:
             self.seen.check_not_rewound(seen, stored, partial(self._reader.hash_at, connection))
 
     @contextmanager
     def _translate_store_removal(self) -> Iterator[None]:
+        """Treat a store that was removed as one that went back: it has lost all its events."""
         try:
             yield
         except StoreRemoved as error:
@@ -562,7 +588,7 @@ class EventLog:
     @contextmanager
     def _lock_stream(self) -> Iterator[tuple["Connection", StreamRow]]:
         """Yield a transaction that has locked the stream, and the stream's head. Commit it at the end."""
-        held, self._held = self._held, None
+        held, self._held = self._held, None  # a lock from `locked_until_append` serves one append
         if held is None:
             with self.store.write_transaction(checks_release=False) as connection:
                 head = self.store.backend.lock_stream(connection, self.stream)
@@ -578,27 +604,29 @@ class EventLog:
     ) -> tuple[PendingAppends, list[AppendOutcome]]:
         """Build the rows that append the batches, and each batch's result or error. Writes nothing."""
         self._load_object_ids(head, batches, connect)
-        pending = PendingAppends(self.stream, head, self._known, _StoredHistory(self, head, connect))
+        pending = PendingAppends(self.stream, head, self._object_ids, _StoredHistory(self, head, connect))
         return pending, [append_or_return_error(pending, batch) for batch in batches]
 
     def _load_object_ids(
         self, head: StreamRow, batches: Sequence[EventBatch], connect: "OpenConnection"
     ) -> None:
         """Fetch the stored ids of the objects that the batches name, unless they are already cached."""
-        if len(self._known) > MAX_CACHED_IDS or head.forgotten != self._forgotten:
-            self._known, self._forgotten = {}, head.forgotten
-        if len(self._known) >= head.objects - head.forgotten:
+        has_pruned_ids = head.forgotten != self._forgotten  # such an object needs a new id, not a cached one
+        if has_pruned_ids or len(self._object_ids) > MAX_CACHED_IDS:
+            self._object_ids, self._forgotten = {}, head.forgotten
+        if len(self._object_ids) >= head.objects - head.forgotten:
             return  # all ids are in memory, so any other subject is new
         named = {subject for batch in batches for draft in batch.drafts for subject in draft.subjects}
-        unknown = sorted(named.difference(self._known))
+        unknown = sorted(named.difference(self._object_ids))
         if unknown:
             with connect() as connection:
-                self._known.update(self.store.backend.object_ids_by_subject(connection, head.id, unknown))
+                found = self.store.backend.object_ids_by_subject(connection, head.id, unknown)
+                self._object_ids.update(found)
 
     def _cache_head_and_ids(self, pending: PendingAppends) -> None:
         """Cache the head and the new object ids after a commit, so the next append need not read them."""
         self._head = pending.head
-        self._known.update(pending.new_ids)
+        self._object_ids.update(pending.new_ids)
         self.seen.advance_head(LogHead(pending.head.position, pending.head.hash, pending.head.at_us))
 
     def _read_page(self, connection: "Connection", after: int, until: int) -> list[CheckedEvent]:
@@ -611,16 +639,21 @@ class EventLog:
             if not part:
                 return []
             found, last = self._reader.page_between(connection, part.start - 1, part[-1])
-            return found if len(found) == (last or part[-1]) - part.start + 1 else []
+            if last is None:  # else large events have filled the page before the end of the range
+                last = part[-1]
+            is_complete = len(found) == last - part.start + 1  # positions have no gaps
+            return found if is_complete else []
 
-        positions, memory = range(after + 1, min(until, after + PAGE) + 1), memory_of(self)
-        return read(positions) if memory is None else memory.page(positions, read)
+        positions = range(after + 1, min(until, after + PAGE) + 1)
+        return memory_of(self).page(positions, read)
 
     def _subjects_by_position(self, names: Sequence[str], after: int, until: int) -> dict[int, list[str]]:
+        """Return the positions of the events about these subjects, each with the subjects that it has."""
         about: dict[int, list[str]] = {}
         memory, unknown = memory_of(self), []
         for name in dict.fromkeys(names):
-            if memory is None or (known := memory.positions_of(name, after, until)) is None:
+            known = memory.positions_of(name, after, until)
+            if known is None:
                 unknown.append(name)
                 continue
             for position in known:
@@ -640,22 +673,24 @@ class EventLog:
         self, found: Iterable[CheckedEvent], *, may_skip: bool = False
     ) -> Iterator[StoredEvent]:
         """Yield the events up to a damaged one, which is raised. See `skipping_damage` for `may_skip`."""
-        for each in found:
-            if isinstance(each, StoredEvent):
+        for event in found:
+            if isinstance(event, StoredEvent):
                 if self.on_read is not None:
-                    self.on_read(each)
-                yield each
+                    self.on_read(event)
+                yield event
                 continue
-            self.store.suspected_damage.add((self.stream, each.position))
+            damage = event
+            self.store.suspected_damage.add((self.stream, damage.position))  # for `mark_damage` to check
             if not may_skip:
-                raise each
-            skip_or_raise(each)
+                raise damage
+            skip_or_raise(damage)
 
     def _scan_matching_events(
         self, what: dict[str, str], after: int, until: int | None, limit: int | None, newest_first: bool
     ) -> Iterator[CheckedEvent]:
         """Yield the events that match a subject or type filter (empty: all), reading page by page."""
-        low, high = min(after, MAX_POSITION), MAX_POSITION if until is None else min(until, MAX_POSITION)
+        low = min(after, MAX_POSITION)  # a user can ask for a number that the database cannot represent
+        high = MAX_POSITION if until is None else min(until, MAX_POSITION)
         left, growing = limit, _FIRST_HISTORY_PAGE
         while left is None or left > 0:
             size = min(HISTORY_PAGE, growing if left is None else left)
@@ -665,14 +700,14 @@ class EventLog:
                     connection, what, after=low, until=high, size=size, newest_first=newest_first
                 )
             yield from page
-            if last is None:
+            if last is None:  # the page was not full, so no more events match
                 return
             if newest_first:
                 high = last - 1
             else:
                 low = last
-            if left is not None:
-                left -= sum(isinstance(each, StoredEvent) for each in page)
+            if left is not None:  # a damaged event does not count, since the reader may skip it
+                left -= sum(isinstance(event, StoredEvent) for event in page)
 
 
 def before_log_start_error(position: int, begins: int) -> Expired:
@@ -684,6 +719,8 @@ OpenConnection = Callable[[], AbstractContextManager["Connection"]]
 
 
 class _StoredHistory:
+    """What an append looks up in the log up to `head`, to check the conditions of its batches."""
+
     def __init__(self, log: EventLog, head: StreamRow, look: OpenConnection) -> None:
         self._log = log
         self._head = head
@@ -700,6 +737,7 @@ class _StoredHistory:
 
 
 def append_or_return_error(pending: PendingAppends, batch: EventBatch) -> AppendOutcome:
+    """Return a refusal as a result, so that it does not cancel the other batches of the transaction."""
     try:
         return pending.append(batch)
     except GangerError as refusal:

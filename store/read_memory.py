@@ -122,6 +122,26 @@ class ReadMemory:
         return found
 
 
+class _NoMemory:
+    """Stands in for a ReadMemory outside of `remembering_reads`: each answer comes from the store."""
+
+    def positions_of(self, _subject: str, _after: int, _until: int | None, /) -> Sequence[int] | None:
+        return None
+
+    def fact(self, read: Callable[[], _T]) -> _T:
+        return read()
+
+    def events_at(self, positions: Iterable[int], fetch: _Fetch) -> list[CheckedEvent]:
+        return fetch(positions)
+
+    def page(self, positions: range, read: Callable[[range], list[CheckedEvent]]) -> list[CheckedEvent]:
+        return read(positions)
+
+    def position_at(self, at: int, search: Callable[[int], int], _fetch: _Fetch, /) -> int:
+        return search(at)
+
+
+_NO_MEMORY: Final = _NoMemory()
 _MEMORY: Final[ContextVar[ReadMemory | None]] = ContextVar("read_memory", default=None)
 
 
@@ -136,9 +156,10 @@ def remembering_reads(log: _Log) -> Iterator[ReadMemory]:
         _MEMORY.reset(token)
 
 
-def memory_of(log: _Log) -> ReadMemory | None:
+def memory_of(log: _Log) -> ReadMemory | _NoMemory:
+    """Return what this thread remembers of `log`."""
     memory = _MEMORY.get()
-    return memory if memory is not None and memory.log is log else None
+    return memory if memory is not None and memory.log is log else _NO_MEMORY
 
 
 def forget_reads() -> None:

@@ -72,7 +72,7 @@ class Snapshots:
             stream_id = self._stream_id(connection)
             if stream_id is None:
                 raise StoreError(f"cluster {self._stream!r} has no events, so there is nothing to save")
-            self._delete(connection, stream_id, [position])
+            self._delete(connection, stream_id, [position])  # another process may have saved one here, too
             connection.execute(
                 insert(snapshots).values(
                     stream_id=stream_id,
@@ -102,16 +102,17 @@ class Snapshots:
                 row = connection.execute(_snapshot_query(stream_id, position)).one()
                 fault = self._find_why_invalid(row)
                 if fault is None:
-                    snapshot = Snapshot(
-                        position, row.chain_hash, zstandard.ZstdDecompressor().decompress(row.body)
-                    )
+                    body = zstandard.ZstdDecompressor().decompress(row.body)
+                    snapshot = Snapshot(position, row.chain_hash, body)
                     break
                 if row.format == self._format:
                     notes.append(f"snapshot at position {position} ignored: {fault}")
                 elif (outdated := self._outdated_format_note()) not in notes:
-                    notes.append(outdated)
+                    notes.append(outdated)  # once, since an upgrade makes all snapshots outdated
                 bad.append(position)
-            may_delete = bad and not (self._store.read_only or read_mark(connection, self._stream).is_damaged)
+            may_delete = False
+            if bad and not self._store.read_only:
+                may_delete = not read_mark(connection, self._stream).is_damaged
         if may_delete:
             notes += self._try_delete_invalid(stream_id, bad)
         return LoadedSnapshot(snapshot, notes)
@@ -123,7 +124,9 @@ class Snapshots:
         """
         with self._store.read_transaction() as connection:
             stream_id = self._stream_id(connection)
-            row = connection.execute(_snapshot_query(stream_id or 0, position)).one_or_none()
+            row = None
+            if stream_id is not None:
+                row = connection.execute(_snapshot_query(stream_id, position)).one_or_none()
         if row is None:
             return None, "it was deleted"
         if row.format != self._format:
@@ -139,8 +142,11 @@ class Snapshots:
         for position in self.positions():
             if stop():
                 break
+            # Reading and hashing a body takes long, so it is not done in the transaction that writes.
             with self._store.read_transaction() as connection:
-                stream_id = self._stream_id(connection) or 0
+                stream_id = self._stream_id(connection)
+                if stream_id is None:  # the cluster was deleted meanwhile
+                    continue
                 row = connection.execute(_snapshot_query(stream_id, position)).one_or_none()
             if row is not None and self._find_why_invalid(row) is not None:
                 with self._store.write_transaction() as connection:
@@ -155,15 +161,19 @@ class Snapshots:
             return [] if stream_id is None else self._positions(connection, stream_id, None)
 
     def _outdated_format_note(self) -> str:
-        advice = ": `ganger db upgrade` replaces them, which makes reading faster"
+        note = "snapshots of another version of ganger were ignored"
+        if not self._store.read_only:
+            return note  # this process replaces them itself
+        note += ": `ganger db upgrade` replaces them, which makes reading faster"
         if self._store.older_revision is not None:
-            advice += ". Run it only when no older ganger needs this store any more"
-        return f"snapshots of another version of ganger were ignored{advice if self._store.read_only else ''}"
+            note += ". Run it only when no older ganger needs this store any more"
+        return note
 
     def _stream_id(self, connection: Connection) -> int | None:
         return connection.execute(select(streams.c.id).where(streams.c.name == self._stream)).scalar()
 
     def _positions(self, connection: Connection, stream_id: int, at_or_before: int | None) -> list[int]:
+        # A pruned log begins with a State of its own. No fold can go on from a snapshot before that.
         begins = select(beginnings.c.position).where(beginnings.c.stream_id == stream_id).scalar_subquery()
         query = select(snapshots.c.position).where(
             snapshots.c.stream_id == stream_id, snapshots.c.position > func.coalesce(begins, 0)
@@ -186,7 +196,7 @@ class Snapshots:
         positions = self._positions(connection, stream_id, None)
         retained = set(positions[: self._newest])
         spans: set[int] = set()
-        for position in positions:
+        for position in positions:  # the newest come first, so each span keeps its last snapshot
             span = position // self._spacing
             if span not in spans:
                 spans.add(span)
@@ -202,6 +212,7 @@ class Snapshots:
             )
 
     def _try_delete_invalid(self, stream_id: int, positions: list[int]) -> list[str]:
+        """Return a note if the deletion fails. The read that has found them must not fail for a cache."""
         try:
             with self._store.write_transaction() as connection:
                 self._delete(connection, stream_id, positions)
