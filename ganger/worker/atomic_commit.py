@@ -1,15 +1,33 @@
 """The atomic commit: a decision, a request or an observation is appended as one batch, or not at all.
 
-`commit` appends one decision, unless an event since its snapshot makes it invalid. Requests, observations and
-runs of decisions are folded into the State before their transaction commits, so the log never has an event
-that cannot be folded. If the commit fails, the State is dropped. Listeners are called only after the commit.
+A write stores its events in the log, and folds them into the State. Listeners are called after both.
 
-Each of them needs a State that is up to date. `write_in_turn` makes sure that a writer gets one, however fast
-other processes write.
+**Which comes first.** To fold first keeps an event that cannot be folded out of the log. But it puts the
+State ahead of the log, and a fold cannot be undone. So if the write fails, or a reader cannot wait for it,
+the State must be dropped and computed again from a snapshot. That is why there are four ways to commit, and a
+write folds first only if it has to:
 
-A writer that has the `write_turn` lends `lock` to readers while it waits for the store. They only fold what
-others have committed, which the writer then meets as a conflict. If the State is ahead of the log, they drop
-it, and the next `refresh` reads the writer's events from the log.
+- `append` stores, then folds. It is for events that ganger itself has made for this State, such as those of
+  the simulated kubelet. Only a bug could make one of them impossible to fold.
+- `commit` does the same for one decision. It also lets events of other processes come first, if they leave
+  the decision valid. So the positions of its events are not known until they are stored.
+- `commit_run` folds before its transaction, since each decision is made on the result of the one before it.
+- `_fold_and_append_atomically` folds requests and observations inside their transaction. They come from
+  outside, so they may be impossible to fold. It cannot fold earlier, since only the log knows which requests
+  repeat an idempotency key. This way must lock the log, whereas a small write of the other three takes one
+  round trip to PostgreSQL.
+
+**Other processes.** A write is made from a State, which their events make outdated. `write_in_turn` makes
+sure that a writer gets a State that is up to date, however fast they write.
+
+**Other threads.** `lock` guards the State, and a store can keep a write waiting for a long time. So a writer
+that has the `write_turn` offers `lock` to readers while it waits (`lending_lock.py`). A reader can do three
+things, for which the writer checks when it has the lock back:
+
+- It folds what the log has, so `position` grows.
+- It drops a State that is ahead of the log, so `_state` is another object. The next `refresh` then reads the
+  writer's events from the log, if they were committed.
+- It finds that the log was pruned or has gone back, so `jumps` grows, and `log` may be another object.
 """
 
 import math
@@ -95,21 +113,28 @@ class CommittingLog(FoldedLog):
         the lock was lost with its connection, and the log has grown.
         """
         with self.lock:
+            # 1. Most logs have one writing process, so try without a lock on the log.
             if not self._locked_writes_left:
                 try:
                     return write()
                 except (PositionConflict, CommitConflict):
                     self._locked_writes_left = LOCKED_WRITES
-                    self.refresh()
-            position = self.state.position  # before the lock, since loading a State can save a snapshot
+                    self.refresh()  # most of the catching up need not keep the others waiting
+            # 2. Lock the log. Until its append, this thread cannot write anything else. So the State is read
+            # before, since loading it can save a snapshot.
+            position = self.state.position
             jumps = self.jumps
             with self._lending_lock() as log, log.locked_until_append():
                 if not self._take_lock_back() or self.jumps != jumps:
                     raise PositionConflict(log.stream, expected=position, head=self.position)
+                # 3. Catch up, as `refresh` does, but without saving a snapshot.
                 events = list(self.read_events(self.state.position))
                 self._fold_or_drop_state(events)
                 self._notify(events)
-                self._locked_writes_left = LOCKED_WRITES if events else self._locked_writes_left - 1
+                if events:  # the other process is still writing
+                    self._locked_writes_left = LOCKED_WRITES
+                else:
+                    self._locked_writes_left -= 1
                 return write()
 
     def commit(self, decision: "Decision", *, epoch: int | None = None) -> list[Event]:
@@ -122,13 +147,15 @@ class CommittingLog(FoldedLog):
             at, position, drafts = self.clock.now(), self.position, _decision_drafts(decision)
 
             def guard(tail: Sequence[StoredEvent]) -> bool:
+                """The log calls this if it has events that the decision did not see."""
                 if not self._take_lock_back():
                     return False
                 events = (EVENT_READER.decode_event(stored.type, stored.line) for stored in tail)
+                # The check needs the State from before these events, which is gone if a reader folded them.
                 is_valid = self.position == position and all(
                     is_still_valid(decision, event, self.state) for event in events
                 )
-                self._offer_lock()
+                self._offer_lock()  # the store has yet to write and commit
                 return is_valid
 
             with self._lending_lock() as log:
@@ -150,11 +177,11 @@ class CommittingLog(FoldedLog):
                 batches, events = self._fold_uncommitted(decisions, epoch)
                 with self._lending_lock(durable_position=start_position) as log:
                     outcomes = log.append_all(batches, expected=start_position)
-                for outcome in outcomes:
+                for outcome in outcomes:  # they have one epoch, so the log has refused all batches or none
                     if isinstance(outcome, GangerError):
                         raise outcome
             except BaseException:
-                if self._state is state:
+                if self._state is state:  # else a reader has dropped it, and the new State is right
                     self._drop_state(start_position)
                 raise
             self._publish(Committed(state, events, {}))
@@ -180,7 +207,7 @@ class CommittingLog(FoldedLog):
                 appended = log.append(
                     drafts, at=at, expected=position, epoch=epoch, idempotency_key=idempotency_key
                 )
-            if appended.replayed:
+            if appended.replayed:  # the key was used before, so the log has nothing new
                 return []
             return self._fold_appended(log, position, payloads, appended.first, at)
 
@@ -211,7 +238,7 @@ class CommittingLog(FoldedLog):
         while True:
             try:
                 return self.write_in_turn(write)
-            except PositionConflict:
+            except PositionConflict:  # nothing was written, and what was observed is still true
                 continue
             except CannotFold as fault:
                 raise fault.error from fault.__cause__
@@ -241,40 +268,41 @@ class CommittingLog(FoldedLog):
         state, start_position = self.state, self.state.position
         events: list[Event] = []
         refusals: dict[int, GangerError] = {}
-        folding = False
+        has_begun_to_fold = False
 
         def fold_all(outcomes: Sequence[AppendOutcome]) -> None:
-            nonlocal folding
-            if folding:
+            """The log calls this just before the commit, which an error cancels."""
+            nonlocal has_begun_to_fold
+            if has_begun_to_fold:
                 return  # called again after a lost connection: they are folded already
             if not self._take_lock_back() or self._state is not state:
                 raise PositionConflict(self.log.stream, expected=start_position, head=self.position)
-            folding = True
-            for each, outcome in zip(admitted, outcomes, strict=True):
+            has_begun_to_fold = True
+            for admission, outcome in zip(admitted, outcomes, strict=True):
                 if isinstance(outcome, GangerError):
-                    refusals[each.request] = outcome
+                    refusals[admission.request] = outcome
                 elif not outcome.replayed:
-                    new = _numbered_events(each.payloads, outcome.first, each.batch.at)
+                    new = _numbered_events(admission.payloads, outcome.first, admission.batch.at)
                     try:
                         self._fold(new)
                     except Exception as error:
-                        raise CannotFold(
-                            each.request, self.state.position + 1 - outcome.first, error
-                        ) from error
+                        failed_position = self.state.position + 1  # a fold stops before the event that fails
+                        raise CannotFold(admission.request, failed_position - outcome.first, error) from error
                     events.extend(new)
             self._offer_lock(durable_position=start_position)
 
         try:
-            batches = [each.batch for each in admitted]
+            batches = [admission.batch for admission in admitted]
             with self._lending_lock() as log:
                 log.append_all(batches, expected=start_position, check=fold_all, alongside=alongside)
         except BaseException:
-            if folding and self._state is state:  # the State may have been changed
+            if has_begun_to_fold and self._state is state:  # the State may be ahead of the log
                 self._drop_state(start_position)
             raise
         return Committed(state, events, refusals)
 
     def _publish(self, committed: Committed, *, listing: bool = False) -> None:
+        """Call the listeners, unless a reader has dropped the State: then the next `refresh` calls them."""
         if self._state is committed.state:
             self._notify_and_snapshot(committed.events, listing=listing)
 
@@ -287,7 +315,7 @@ class CommittingLog(FoldedLog):
         log = self.log  # a reader replaces it if the store goes back
         self._offer_lock(durable_position)
         try:
-            if isinstance(self.clock, SystemClock):
+            if isinstance(self.clock, SystemClock):  # a wrong clock would write wrong times into a shared log
                 log.store.clock_skew.raise_if_skewed(self.clock.wall, self.clock.steady)
             yield log
         finally:
@@ -296,17 +324,24 @@ class CommittingLog(FoldedLog):
         self.last_write_s = time.monotonic()
 
     def _offer_lock(self, durable_position: int | None = None) -> None:
-        """`durable_position` is the end of the log, if the State is ahead of it."""
+        """Let readers have `lock` if the store is slow.
+
+        `durable_position` is the end of the log, if the State is ahead of it.
+        """
         if not self.write_turn.is_held_by_this_thread:
-            return
+            return  # only one thread at a time may lend the lock, and the turn says which
         if durable_position is None:
             self.lock.offer(self._lend_after_s)
         else:
+            # A reader must not see events that may never be committed.
             self.lock.offer(LEND_LATE_S, partial(self._drop_state, durable_position))
 
     def _take_lock_back(self) -> bool:
         """Call it while the log is locked. If it returns False, end the transaction and try again."""
-        is_back = not self.write_turn.is_held_by_this_thread or self.lock.take_back(TAKE_BACK_S)
+        is_back = True  # a writer without the turn has not offered the lock
+        if self.write_turn.is_held_by_this_thread:
+            is_back = self.lock.take_back(TAKE_BACK_S)
+        # After a failure, lend later. Otherwise slow readers could make every try fail.
         self._lend_after_s = LEND_AFTER_S if is_back else LEND_LATE_S
         return is_back
 

@@ -87,6 +87,13 @@ SERVER_LIMITS: Final = Limits(seconds=0.05)
 """For a server: other threads wait for the State, and the first entity of a run for its commit."""
 
 
+class _TimedDecision(NamedTuple):
+    """A decision, and when the work on it began, by `time.perf_counter`."""
+
+    decision: Decision
+    began: float
+
+
 class Decider:
     """Makes and commits scheduling decisions for a simulated or real cluster, under the caller's lock.
 
@@ -124,15 +131,19 @@ class Decider:
         self.behind = False
         first = decide(self.cluster.state, self.cluster.clock.now())
         if first is None:
-            self.cluster.state.nodes.update_columns()  # now, since nothing else is due
+            self.cluster.state.nodes.update_columns()  # while nothing is due, to save the next cycle the work
             return False
+        # If the log has grown, `write_in_turn` decides again while other processes wait. For a slow decision,
+        # it is cheaper to check whether their events matter.
         is_slow = time.perf_counter() - began > self.limits.seconds
-        if is_slow and self._commit_if_still_valid(first, began):  # rather than make it again under a lock
+        if is_slow and self._commit_if_still_valid(first, began):
             self.behind = True
             return True
         try:
             return self.cluster.write_in_turn(lambda: self._commit_due_decisions(first, began))
-        except (PositionConflict, CommitConflict):  # the store ends a lock if a decision takes too long
+        except (PositionConflict, CommitConflict):
+            # The store ends a lock if a decision takes too long, and would end the next lock, too. Such a
+            # decision can only be committed without a lock.
             self.cluster.refresh()
             if (decision := decide(self.cluster.state, self.cluster.clock.now())) is not None:
                 self._commit_if_still_valid(decision, began)
@@ -144,6 +155,7 @@ class Decider:
         first = made if made.snapshot == state.position else decide(state, self.cluster.clock.now())
         if first is None:
             return False
+        # A run saves syncs of the disk, but costs the State if it fails. With one decision, it saves nothing.
         if self.limits.decisions == 1 or not state.queue.has_several_due:
             self._commit_one_decision(first, began)
             return True
@@ -164,9 +176,9 @@ class Decider:
 
     def _commit_one_decision(self, decision: Decision, began: float) -> None:
         self.cluster.commit(decision, epoch=self.epoch)
-        self._report_latencies([(decision, began)])
+        self._report_latencies([_TimedDecision(decision, began)])
 
-    def _report_latencies(self, made: Sequence[tuple[Decision, float]]) -> None:
+    def _report_latencies(self, made: Sequence[_TimedDecision]) -> None:
         if self._timed is not None:
             now = time.perf_counter()
             for decision, began in made:
@@ -201,17 +213,20 @@ class Worker(Decider):
     ) -> None:
         super().__init__(cluster, epoch=epoch, limits=limits, timed=timed)
         self._pod_gc = _pod_gc_of(cluster) if pod_gc else None
+        # These act before the scheduler, so that it decides on what is true by now. For example, a victim
+        # without a grace period must be gone before the next attempt.
         self._components = (
-            _Component(kubelet.ACTOR, lambda: self._kubelet.next_due(cluster.state), self._run_kubelet),
+            _Component(kubelet.ACTOR, self._next_kubelet_time, self._run_kubelet),
             _Component(podgc.ACTOR, self._next_pod_gc_time, self._run_pod_gc),
-            _Component(manager.ACTOR, lambda: 0 if self._controllers.has_work else None, self._reconcile),
+            _Component(manager.ACTOR, self._next_reconcile_time, self._reconcile),
             _Component(manager.ACTOR, lambda: next_bind_deadline(cluster.state), self._expire_assumed_pods),
             _Component(manager.ACTOR, self._next_emptying_time, self._empty_namespaces),
         )
         self._timeouts = _Component(SCHEDULER, self._next_timeout, self._log_timeouts)
+        """Apart from the others, since it is the scheduler's work: without scheduling, it does not run."""
         self._waiting_since: float | None = None
         """When the first step since the scheduler's last turn began."""
-        with cluster.lock:  # each event is either in the State or heard
+        with cluster.lock:  # or an event could come after the State was read, and before the worker listens
             self._rebuild_work_queues()
             self._jumps = cluster.jumps
             cluster.listen(self._on_events)
@@ -224,9 +239,9 @@ class Worker(Decider):
         """Run the next due kubelet, controller or scheduler step; return False if none was due.
 
         The first of them that has work gets the step. Once the others have waited for longer than
-        `limits.seconds`, each gets a turn.
+        `limits.seconds`, each gets a turn, so that a kubelet that always has work cannot starve them.
         """
-        with self.cluster.write_turn, self.cluster.lock:
+        with self.cluster.write_turn, self.cluster.lock:  # with the turn, readers can pass a slow commit
             self._refresh()
             if self.cluster.is_observed:  # a recorder can begin an empty log at any time
                 return False
@@ -240,7 +255,9 @@ class Worker(Decider):
                     self._waiting_since = waiting_since
                     return True
             self._waiting_since = None
-            return (self.limits.decisions > 0 and self.schedule_due_entities()) or has_acted
+            if self.limits.decisions > 0:
+                has_acted |= self.schedule_due_entities()
+            return has_acted
 
     def run_kubelets_and_controllers(self) -> None:
         """Let nodes and controllers do all that is due by now, without scheduling."""
@@ -255,13 +272,13 @@ class Worker(Decider):
 
     def next_progress_time(self) -> int | None:
         """Return when the next step is due, ignoring binding timeouts, which can repeat for ever."""
-        if self.cluster.is_observed:
+        if self.cluster.is_observed:  # a real cluster has kubelets and controllers of its own
             return None
         if self._controllers.has_work:
             return 0
-        acts, ends = self._kubelet.next_due(self.cluster.state), self._next_pod_gc_time()
-        decides = self.next_decision_time() if self.limits.decisions else None
-        return earliest_time(acts, ends, self._next_emptying_time(), decides)
+        kubelet_time, pod_gc_time = self._next_kubelet_time(), self._next_pod_gc_time()
+        decision_time = self.next_decision_time() if self.limits.decisions else None
+        return earliest_time(kubelet_time, pod_gc_time, self._next_emptying_time(), decision_time)
 
     def advance(self, clock: VirtualClock, until: int) -> None:
         """Do everything that is due up to `until`, and set the clock to `until`."""
@@ -293,8 +310,10 @@ class Worker(Decider):
 
     def _refresh(self) -> None:
         self.cluster.refresh()
-        if self._jumps != self.cluster.jumps:  # events were pruned unseen, or the store went back
-            self._pod_gc = self._pod_gc and _pod_gc_of(self.cluster)
+        # After a jump, the work queues have missed events: those were pruned unseen, or the store went back.
+        if self._jumps != self.cluster.jumps:
+            if self._pod_gc is not None:
+                self._pod_gc = _pod_gc_of(self.cluster)  # it reads the log, which may be another object now
             self._jumps = self.cluster.jumps
             self._rebuild_work_queues()
 
@@ -313,9 +332,9 @@ class Worker(Decider):
     def _run_if_due(self, component: _Component) -> bool:
         """Let a component act, and commit its changes; False if it had none."""
         try:
-            return self._is_due(component) and self.cluster.write_in_turn(
-                lambda: self._commit_work(component)
-            )
+            if not self._is_due(component):  # before `write_in_turn`, which may lock the log
+                return False
+            return self.cluster.write_in_turn(lambda: self._commit_work(component))
         except PositionConflict:
             return True  # the next step tries again
 
@@ -333,9 +352,12 @@ class Worker(Decider):
         try:
             self.cluster.append(batch.payloads, actor=component.actor, cause=cause, epoch=self.epoch)
         except PositionConflict:
-            self._rebuild_work_queues()  # the lost work was taken from them
+            self._rebuild_work_queues()  # `act` has taken work from them that was not done after all
             raise
         return True
+
+    def _next_kubelet_time(self) -> int | None:
+        return self._kubelet.next_due(self.cluster.state)
 
     def _run_kubelet(self, batch: "Batch") -> None:
         self._kubelet.run_due_transitions(self.cluster.state, batch, batch.now)
@@ -344,6 +366,10 @@ class Worker(Decider):
         """End the Pods of a node that has been missing for long enough."""
         assert self._pod_gc is not None
         return self._pod_gc.delete_pods_of_next_node(self.cluster.state, batch)
+
+    def _next_reconcile_time(self) -> int | None:
+        """Return 0, which is always due, if the controllers have work."""
+        return 0 if self._controllers.has_work else None
 
     def _reconcile(self, batch: "Batch") -> None:
         self._controllers.reconcile_next(self.cluster.state, batch)
@@ -387,28 +413,29 @@ class _DecisionRun:
     """
 
     def __init__(self, cluster: Schedulable, first: Decision, began: float, limits: Limits) -> None:
-        self.made = [(first, began)]
+        self.made = [_TimedDecision(first, began)]
         self.exhausted = False
         self._cluster = cluster
         self._limits = limits
 
     def __iter__(self) -> Iterator[Decision]:
-        decision: Decision | None = self.made[0][0]
+        first = self.made[0]
+        decision: Decision | None = first.decision
         events = 0
         while decision is not None:
-            yield decision
+            yield decision  # `commit_run` folds it before it asks for the next
             events += len(decision.payloads)
             began = time.perf_counter()
             if (
                 len(self.made) >= self._limits.decisions
                 or events >= self._limits.events
-                or began - self.made[0][1] > self._limits.seconds
+                or began - first.began > self._limits.seconds
                 or decision.victims
             ):
                 return
             decision = decide(self._cluster.state, self._cluster.clock.now())
             if decision is not None:
-                self.made.append((decision, began))
+                self.made.append(_TimedDecision(decision, began))
         self.exhausted = True
 
 
