@@ -1,4 +1,8 @@
-"""The history of an object."""
+"""The routes for the history of an object or a job.
+
+This module finds the object that a path names, and turns the answer into a response. The answer itself comes
+from `questions/history_question.py`. The docstrings of the routes are their descriptions in OpenAPI.
+"""
 
 from collections.abc import Sequence
 from functools import partial
@@ -88,7 +92,7 @@ class HistoryQuery(BaseModel):
             before=self.before,
             limit=self.limit,
             newest_first=self.order == "newest",
-            ends_when_full=True,
+            ends_when_full=True,  # events can be large, so `limit` alone would not bound a server's memory
         )
 
 
@@ -118,6 +122,7 @@ def history(
 ) -> Response:
     """All events and attempts of an object, or of a whole job. Deleted objects keep their history."""
     ref = find_subject(served.cluster, kind, namespace, name)
+    # A gang can be without Pods. If a job stands for it then, the answer is that job's, and says so.
     job = find_job_for_path(request, served.cluster, ref, Purpose.HISTORY, None, ["history"])
     if job is None:
         return _history_response(request, served.cluster, ref, query, known)
@@ -131,15 +136,15 @@ def history_cluster_wide(
     request: Request, served: ExistingCluster, kind: str, name: str, query: History, known: IfNoneMatch = None
 ) -> Response:
     """All events and attempts of a node or another cluster-scoped object."""
-    return _history_response(
-        request, served.cluster, Ref(parse_history_kind(kind, namespaced=False).name, "", name), query, known
-    )
+    ref = Ref(parse_history_kind(kind, namespaced=False).name, "", name)
+    return _history_response(request, served.cluster, ref, query, known)
 
 
 def find_subject(cluster: Cluster, kind: str, namespace: str, name: str) -> Ref:
     """Return the object or the job that a path with a namespace names. Raises NotFound."""
     if find_kind(kind) is None and find_recorded_kind(kind) is None:
-        return find_job(cluster, kind, namespace, name)
+        return find_job(cluster, kind, namespace, name)  # a job can be of any kind, also of an unknown one
+    # The object is not looked up in the State, since it keeps its history when it is deleted.
     return Ref(parse_history_kind(kind, namespaced=True).name, namespace, name)
 
 
@@ -148,15 +153,18 @@ def find_job(cluster: Cluster, kind: str, namespace: str, name: str) -> Ref:
     cluster.refresh_if_empty()
     with state_as_of(cluster, None) as (state, _):
         found = find_job_in_path(cluster, state, Ref(kind, namespace, name))
-    return (
-        found if isinstance(found, Ref) else find_owning_job(cluster, Ref.parse(found[0].subject), kind, name)
-    )
+    if isinstance(found, Ref):
+        return found
+    # Only Pods and groups of the job were found. The log shows their owners, and so the job's exact kind.
+    first_child = Ref.parse(found[0].subject)
+    return find_owning_job(cluster, first_child, kind, name)
 
 
 def _history_response(
     request: Request, cluster: Cluster, ref: Ref, query: HistoryQuery, if_none_match: str | None
 ) -> Response:
     question = query.to_question(cluster)
+    # A middleware hides other tenants' objects in stored events. Sentences must be built without their names.
     sees = make_visibility_predicate(request.scope)
     match query.view:
         case "story":
@@ -185,11 +193,21 @@ def _stored_events_response(page: EventPage, if_none_match: str | None) -> Respo
 
 def _etag_matches(if_none_match: str | None, tag: str) -> bool:
     """Whether `tag` is in If-None-Match (RFC 9110 §13.1.2)."""
-    return if_none_match is not None and (if_none_match.strip() == "*" or tag in if_none_match)
+    if if_none_match is None:
+        return False
+    if if_none_match.strip() == "*":
+        return True
+    return tag in if_none_match  # a tag has its quotes, so it cannot match a part of another tag in the list
 
 
 def _page_etag(page: Sequence[StoredEvent], *, more: bool) -> str:
-    """Return the ETag of a history page, from its first log position and its newest event's chained hash."""
+    """Return the ETag of a history page, without hashing its bytes.
+
+    The hash of its newest event covers all earlier events, also in a log that was restored from a backup. The
+    first position changes with a prune. `more` is in it because a full page gets a `next` when the log grows.
+    """
     if not page:
         return '"0"'
-    return f'"{page[0].position}-{max(page[0], page[-1]).hash.hex()}-{more:d}"'
+    first, last = page[0], page[-1]
+    newest = first if first.position > last.position else last  # a page can have either order
+    return f'"{first.position}-{newest.hash.hex()}-{more:d}"'

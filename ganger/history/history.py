@@ -1,6 +1,9 @@
 """The history of an object: all events and attempts that concern it, in order, even if it is deleted.
 
-The cost depends on the number of the object's events, not on the length of the log.
+The store indexes each event under its *subjects*, such as `Pod/default/a`. So the cost depends on the number
+of the object's events, not on the length of the log. An attempt is indexed under its groups, but not under
+their members, of which there can be thousands. `stored_events_of` adds the attempts that the index lacks, and
+`to_history_entries` puts the events into words.
 """
 
 import heapq
@@ -107,11 +110,17 @@ def recording_gap_entries(
     if first is None:
         return
     last = next(cluster.log.history(subject, limit=1, newest_first=True))
-    if last.type in (f"{subject.partition('/')[0]}Deleted", ObjectGone.__name__):
-        until = min(last.at, until or last.at)
-    since = max(first.at - _CATCH_UP_US, since or 0)
-    for stored, gaps in groupby(gaps_to_report(cluster, since, until), key=lambda each: each.first):
-        summary = ". ".join(summarize_event(each.gap, subject) for each in gaps)
+    # A gap can hide something about the object only while the object exists.
+    kind, _, _ = subject.partition("/")
+    is_gone = last.type in (f"{kind}Deleted", ObjectGone.__name__)
+    if is_gone and (not until or until > last.at):
+        until = last.at
+    if since is None:
+        since = 0
+    since = max(since, first.at - _CATCH_UP_US)
+    # One event can begin several gaps, for different kinds. They share its position, and so one entry.
+    for stored, gaps in groupby(gaps_to_report(cluster, since, until), key=lambda logged: logged.first):
+        summary = ". ".join(summarize_event(logged.gap, subject) for logged in gaps)
         yield _build_entry(stored, summary)
 
 
@@ -130,22 +139,25 @@ def to_history_entries(
 
     A page begins anywhere, so an `Outline` must know each earlier event that a description depends on.
     """
+    # Many repeated attempts refer to the same earlier attempt, so that is read only once.
     findings_at = cache(lambda position: require_attempt_payload(event_at(position)))
-    versions = ObjectVersions(subject, None if cluster is None else partial(earlier_events_in, cluster.log))
+    read_earlier = None if cluster is None else partial(earlier_events_in, cluster.log)
+    versions = ObjectVersions(subject, read_earlier)
     last_verdicts: dict[tuple[str, str], tuple[str, str]] = {}
-    changes = None
+    describer = None
     for stored in events:
         event = EVENT_READER.decode_event(stored.type, stored.line)
         payload = event.payload
-        fields = versions.compare(payload, stored.position)
+        fields = versions.compare(payload, stored.position)  # None unless it updates a known version
         reason = reason_of_decision(payload)
         match payload:
             case ObjectObserved() | ObjectGone():
-                # It loads the readers of all jobs.
+                # Slow to import, since it loads the readers of all kinds of jobs.
                 from ganger.history.read_object_changes import ObservedChangeDescriber
 
-                changes = changes or ObservedChangeDescriber(subject, cluster, sees)
-                change = changes.describe(payload, stored, fields)
+                if describer is None:
+                    describer = ObservedChangeDescriber(subject, cluster, sees)
+                change = describer.describe(payload, stored, fields)
                 assert change is not None
                 summary = "" if change.is_noise else change.text
                 reason = change.reason
@@ -153,15 +165,18 @@ def to_history_entries(
                 summary = _summarize_verdict(payload, subject, last_verdicts)
                 if summary and cluster is not None and payload.subject == subject:
                     summary += _member_reason_suffix(cluster.log, stored, payload)
-            case NodeUpdated(deletion=None) if fields == []:
+            case NodeUpdated(deletion=None) if fields == []:  # none of the compared fields has changed
                 summary = ""
             case GroupAttempted(same_as=int(position)):
+                # Only the earlier attempt has the findings. If that is damaged, the shorter summary stays.
                 summary = summarize_event(payload, subject)
                 with left_out_if_unreadable():
                     summary = summarize_event(payload, subject, findings_at(position))
             case _:
-                summary = summarize_event(payload, subject, changed=fields or ()) or "changed"
-        if summary:
+                summary = summarize_event(payload, subject, changed=() if fields is None else fields)
+                if not summary:
+                    summary = "changed"
+        if summary:  # an empty summary drops the event
             yield _build_entry(stored, summary, sole_writer(event, fields), reason)
 
 
@@ -180,13 +195,15 @@ def _summarize_verdict(
 def _member_reason_suffix(log: EventLog, stored: StoredEvent, verdict: VerdictObserved) -> str:
     """Return " (Pod a: Insufficient cpu)" if a verdict says only that the gang was rejected; else "".
 
-    The reasons are those of the nearest verdict on a member that names a cause, within one pause.
+    kube-scheduler writes the causes only on the members that did not fit, and no field says which verdicts
+    belong to one attempt. So the reasons are those of the nearest such verdict, within `MAX_PAUSE_US`.
     """
     if verdict.status != "False" or message_reasons(verdict.message) != (GANG_REJECTED,):
         return ""
     gang = verdict.subject if verdict.group is None else f"PodGroup/{verdict.group}"
     earlier = log.history(gang, until=stored.position, newest_first=True)
     later = log.history(gang, after=stored.position)
+    # Both lead away from the verdict, so the merge has the nearest events first.
     for near in heapq.merge(earlier, later, key=lambda event: abs(event.at - stored.at)):
         if abs(near.at - stored.at) > MAX_PAUSE_US:
             break
@@ -195,7 +212,8 @@ def _member_reason_suffix(log: EventLog, stored: StoredEvent, verdict: VerdictOb
             continue
         reasons = message_reasons(other.message)
         if other.reason.startswith("Unschedulable") and reasons not in VAGUE_REASONS:
-            return f" (Pod {other.subject.rpartition('/')[2]}: {', '.join(reasons)})"
+            _, _, pod_name = other.subject.rpartition("/")
+            return f" (Pod {pod_name}: {', '.join(reasons)})"
     return ""
 
 
@@ -214,13 +232,16 @@ def stored_events_of(
         return islice(_group_events_and_root_attempts(log, subject, after=after, until=until), limit)
     if kind is not POD:
         return log.history(subject, after=after, until=until, limit=limit)
+    # A member takes part in the attempts of its group while it is pending. That can have begun before
+    # `after`, so its events are read from the start.
     pod_events = list(log.history(subject, until=until))
     attempts = (
         attempt
         for wait in pod_pending_periods(pod_events)
         for attempt in _group_attempts_while_pending(log, wait, after=after, until=until)
     )
-    return islice(heapq.merge((event for event in pod_events if event.position > after), attempts), limit)
+    own_events = (event for event in pod_events if event.position > after)
+    return islice(heapq.merge(own_events, attempts), limit)  # stored events sort by their position
 
 
 class _PendingPeriod(NamedTuple):
@@ -232,6 +253,7 @@ class _PendingPeriod(NamedTuple):
 
 
 def pod_pending_periods(pod_events: Iterable[StoredEvent]) -> Iterator[_PendingPeriod]:
+    """Yield the periods in which a Pod was pending in a group. Several Pods can have had its name."""
     from ganger.interpreting.workloads.lives.follower import PodFollower  # `get` starts sooner without it
 
     wait: _PendingPeriod | None = None
@@ -262,10 +284,11 @@ def _group_attempts_while_pending(
     log: EventLog, wait: _PendingPeriod, *, after: int, until: int | None
 ) -> Iterator[StoredEvent]:
     """Yield the group's scheduling attempts while its Pod was pending, between two positions."""
-    last = min((end for end in (wait.end, until) if end is not None), default=None)
-    for stored in _group_events_and_root_attempts(
-        log, f"PodGroup/{wait.group}", after=max(after, wait.start), until=last
-    ):
+    after = max(after, wait.start)
+    if wait.end is not None:
+        until = wait.end if until is None else min(until, wait.end)
+    for stored in _group_events_and_root_attempts(log, f"PodGroup/{wait.group}", after=after, until=until):
+        # An attempt can be committed after a Pod that it has not seen. Its snapshot tells.
         if stored.type in (ATTEMPT, ADVISED) and decode_attempt_or_advice(stored).snapshot >= wait.start:
             yield stored
 
@@ -277,20 +300,22 @@ def _group_events_and_root_attempts(
 
     A repeated attempt only refers to an earlier one, so the log does not index it under each child group.
     """
-    group_events = list(log.history(subject, until=until))
+    group_events = list(log.history(subject, until=until))  # a repeat can refer to an attempt before `after`
     attempts_by_root: dict[str, set[int]] = {}
     for stored in group_events:
         if stored.type == ATTEMPT and (entity := decode_attempt(stored).entity) != subject:
             attempts_by_root.setdefault(entity, set()).add(stored.position)
-    again = [
-        [
-            stored
-            for stored in log.history(entity, after=min(positions), until=until)
-            if stored.type == ATTEMPT and decode_attempt(stored).same_as in positions
-        ]
-        for entity, positions in attempts_by_root.items()
+    repeats = [_repeats_of(log, root, attempts, until) for root, attempts in attempts_by_root.items()]
+    return (event for event in heapq.merge(group_events, *repeats) if event.position > after)
+
+
+def _repeats_of(log: EventLog, root: str, attempts: set[int], until: int | None) -> list[StoredEvent]:
+    """Return the attempts of `root` that repeat one of its attempts at these positions."""
+    return [
+        stored
+        for stored in log.history(root, after=min(attempts), until=until)
+        if stored.type == ATTEMPT and decode_attempt(stored).same_as in attempts
     ]
-    return (event for event in heapq.merge(group_events, *again) if event.position > after)
 
 
 def newest_event_of(
@@ -321,7 +346,7 @@ def _build_entry(
         at=rfc3339_micro(stored.at),
         type=stored.type,
         summary=summary,
-        reason=reason or UNSET,
+        reason=UNSET if reason == "" else reason,
         writer=writer,
         actor=envelope.actor,
         cause=envelope.cause,

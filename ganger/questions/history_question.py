@@ -1,6 +1,9 @@
 """The question of `ganger history`, and its answer in three views: stored events, entries and the story.
 
-The command, the route, the web page, Python and MCP all ask here.
+The command, the route, the web page, Python and MCP all ask here, so that they give the same answer.
+
+Each view selects an `Excerpt`, which is the object's part of the log in a period, and reads one page of it.
+A damaged event does not fail the question: it is skipped, and a note of the page says so.
 """
 
 from collections.abc import Callable
@@ -57,7 +60,11 @@ def read_event_page(cluster: Cluster, ref: Ref, question: HistoryQuestion) -> Ev
     """Return the stored events of an object or a job. Raises BadRequest, Expired or NotFound."""
     excerpt = _select_excerpt(cluster, ref, question)
     items, following = page_of_events(excerpt, question)
-    pruned = _check_pruned(excerpt, question, lambda at: any(page_of_events(excerpt, _only(at)).items))
+
+    def is_listed(position: int) -> bool:
+        return any(page_of_events(excerpt, _only(position)).items)
+
+    pruned = _check_pruned(excerpt, question, is_listed)
     return EventPage(items, following, (*pruned, *damage_notes()))
 
 
@@ -70,12 +77,17 @@ def read_entry_page(
     is_shown: Callable[[StoredEvent], bool] = lambda _: True,
     sees: Callable[[str], bool] = always_visible,
 ) -> EntryPage:
-    """Return a sentence for each event and each gap of the record. Raises like `read_event_page`."""
+    """Return a sentence for each event and each gap of the record. Raises like `read_event_page`.
+
+    For a reader with limited rights, `is_shown` selects the events, and `sees` the names in the sentences.
+    """
     excerpt = _select_excerpt(cluster, ref, question)
     items, following = page_of_entries(excerpt, question, is_shown, sees)
-    pruned = _check_pruned(
-        excerpt, question, lambda at: any(page_of_entries(excerpt, _only(at), is_shown, sees).items)
-    )
+
+    def is_listed(position: int) -> bool:
+        return any(page_of_entries(excerpt, _only(position), is_shown, sees).items)
+
+    pruned = _check_pruned(excerpt, question, is_listed)
     notes = (*_notes_on_period(excerpt), *pruned, *damage_notes())
     return EntryPage(items=tuple(items), next=following, notes=notes)
 
@@ -85,7 +97,7 @@ def read_story_page(
     cluster: Cluster, ref: Ref, question: HistoryQuestion, *, sees: Callable[[str], bool] = always_visible
 ) -> "StoryPage":
     """Return the waits and runs of a job, with their causes. Raises like `read_event_page`."""
-    from ganger.audit.story.story import build_story_page  # it loads all that explains a rejection
+    from ganger.audit.story.story import build_story_page  # slow to import, and only this view needs it
 
     excerpt = _select_excerpt(cluster, ref, question).require_existing()
     story = build_story_page(
@@ -97,19 +109,26 @@ def read_story_page(
         newest_first=question.newest_first,
         sees=sees,
     )
-    pruned = _check_pruned(
-        excerpt, question, lambda at: bool(build_story_page(excerpt, after=at - 1, before=at + 1).items)
-    )
-    notes = (*_notes_on_period(excerpt), *pruned, *(story.notes or ()))
-    return replace(story, notes=notes or UNSET)
+
+    def is_listed(position: int) -> bool:
+        return bool(build_story_page(excerpt, after=position - 1, before=position + 1).items)
+
+    pruned = _check_pruned(excerpt, question, is_listed)
+    notes = (*_notes_on_period(excerpt), *pruned)
+    if story.notes:
+        notes += story.notes
+    if not notes:
+        return replace(story, notes=UNSET)  # which leaves the field out of the JSON
+    return replace(story, notes=notes)
 
 
 def _select_excerpt(cluster: Cluster, ref: Ref, question: HistoryQuestion) -> Excerpt:
     since = _parse_bound(cluster, "since", question.since)
     until = _parse_bound(cluster, "until", question.until)
     if until is not None and _is_in_future(cluster, until):
-        until = None  # otherwise a wait would be counted until then
+        until = None  # otherwise a wait that still lasts would be counted up to that future time
     if until is not None and until.position is not None:
+        # A decision is committed as a whole, so a history must not end between its attempt and its bindings.
         until = ExcerptBound(until.at, end_of_decision(cluster.log, until.position))
     return Excerpt(cluster, ref, since, until, question.uid)
 
@@ -117,9 +136,11 @@ def _select_excerpt(cluster: Cluster, ref: Ref, question: HistoryQuestion) -> Ex
 def _check_pruned(
     excerpt: Excerpt, question: HistoryQuestion, is_listed: Callable[[int], bool]
 ) -> tuple[str, ...]:
-    """Raise Expired if items after `question.after` may have been pruned, unless it can be a page's `next`.
+    """Raise Expired if a prune may have removed items after `question.after`: the reader would miss them.
 
-    Then return a note, since the reader may also have that position from before the prune.
+    There is one exception. A prune keeps a few old events, so a page can end with one of them, and give its
+    position as `next`. `is_listed` tells whether the view has an item at a position. Such a position passes,
+    but with a note, since the reader may also have it from before the prune.
     """
     log, period_after = excerpt.cluster.log, excerpt.position_before_start
     if not may_have_lost(log, question.after, period_after):
@@ -129,18 +150,20 @@ def _check_pruned(
 
 
 def _only(position: int) -> PageRequest:
+    """Return the request for a page with only this position. Both bounds are exclusive."""
     return PageRequest(after=position - 1, before=position + 1)
 
 
 def _parse_bound(cluster: Cluster, field: str, text: str | None) -> ExcerptBound | None:
     if text is None:
         return None
+    # Many events can have the same time, so a bound that is given as a position keeps it beside its time.
     position = int(text) if text.isdecimal() else None
     return ExcerptBound(parse_time_field(cluster, field, text), position)
 
 
 def _is_in_future(cluster: Cluster, bound: ExcerptBound) -> bool:
-    """A log that was simulated in virtual time can be ahead of the clock."""
+    """Whether a bound is later than both the clock and the log, which virtual time can put ahead of it."""
     return bound.at > max(clock_time(cluster), cluster.log.head().at)
 
 
