@@ -135,9 +135,9 @@ class ReducerMachine(RuleBasedStateMachine):
         for gang in {self.group_of[name] for name in self.bound - was_bound}:
             self.starts.append((gang, pods_on_nodes[gang], self.minimum_of[gang]))
 
+    # The run goes on with the decoded State, so later steps show whether the snapshot has lost anything.
     @rule()
     def restore_a_snapshot(self) -> None:
-        """Go on with a decoded State, so that later steps show what a snapshot has lost."""
         self.snapshot = encode_state(self.cluster.state)
         self.cluster.state = decode_state(self.snapshot)
 
