@@ -13,9 +13,11 @@ def backoff_us(count: int, pods: int, *, initial: int, longest: int) -> int:
 
     Doubles from `initial` up to `longest` × sqrt(pods), in whole microseconds.
     """
-    cap = longest if pods <= 1 else isqrt(longest * longest * pods)
+    cap = longest
+    if pods > 1:
+        cap = isqrt(longest * longest * pods)  # in integers, so that every machine gets the same result
     if count > cap.bit_length():
-        return cap
+        return cap  # `count` has no limit, and further doublings would only build a huge number
     return min(initial << (count - 1), cap)
 
 

@@ -42,8 +42,9 @@ OWN_PLUGIN = "ganger"
 SortKey: TypeAlias = tuple[int, bool, int, int, int, str, str, str]
 """The order of the queue, as `Entity.sort_key` gives it."""
 
-Entry = TypeVar("Entry", bound=tuple[Any, ...])
-"""An entry of a heap: sort keys, then the version and the name of an entity."""
+_Key = TypeVar("_Key")
+_Entry: TypeAlias = tuple[_Key, int, str]
+"""An entry of a heap: what the heap is sorted by, then the version and the name of an entity."""
 
 
 class Lane(enum.StrEnum):
@@ -98,8 +99,8 @@ class RefusedRequest(NamedTuple):
     """The Pod count and the distinct Pod shapes that an entity requested in a failed attempt.
 
     `keys` are the topology labels of its child groups. These groups choose their domains by total usage, so
-    any Pod in a domain can change the result. Only the policy `gpu` and `simulate_repeated_refusal` set
-    `demand`.
+    any Pod in a domain can change the result. The queue never reads `demand`: it keeps it for those who check
+    the free capacity before they try the entity again, such as a `PolicyIndex`.
     """
 
     shapes: tuple[PodShape, ...]
@@ -119,62 +120,67 @@ class WakeCondition(NamedTuple):
 class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
     """An entry of the queue. `name` is its subject: `Pod/default/a` or `PodGroup/default/g`.
 
-    Times are in microseconds, positions are those of events:
-
-    - `timestamp`: when it was queued, or last tried. Under the policy `gpu`, since when it waits (`waits`).
-    - `admitted_us`: under the policy `gpu`, since when Kueue has let it be tried; None without Kueue.
-    - `due_us`: when its backoff ends.
-    - `attempts`: how often it was tried.
-    - `unschedulable`, `errors`: how many attempts in a row ended so. Its backoff grows with these counts.
-    - `verdict`: how its last attempt ended. `wakes_on`: the kind of change that could help it since.
-    - `last_attempt`: the position of its last attempt. `snapshot`: that of the State which the attempt saw.
-    - `changed`: the last event about its own Pods and groups.
-    - `woken`: the first event about other objects since the last attempt that could help it.
-    - `findings`: a digest of what its last attempt found. `findings_at`: the attempt that logged it in full.
-    - `gate`: what blocks its attempts, or None.
-    - `incomplete_us`: since when its Pods have had no root group; None if they have a root.
-    - `is_short`: some of its Pods are on nodes, but fewer than its minimum. It goes first in its priority.
-      Only set where ganger schedules a real cluster, or under the policy `gpu`.
-    - `gpus`: the GPUs that its pending Pods request; 0 without the policy `gpu`, or with the order `oldest`.
-    - `is_first_in_namespace`: it is a single Pod that replaces a lost one, under the order `fair`.
+    Times are in microseconds, and positions are those of events. Snapshots store the fields in this order.
     """
 
     name: str
     uid: str
     priority: int
     timestamp: int
+    """When it was queued, or last tried. A policy can make it earlier, so that a job keeps its place."""
     arrival: int
+    """The position at which its oldest pending Pod was created."""
     is_pod: bool
     attempts: int = 0
     unschedulable: int = 0
     errors: int = 0
+    """With `unschedulable`: how many attempts in a row ended so. Its backoff grows with these counts."""
     verdict: LastOutcome = LastOutcome.UNTRIED
     wakes_on: ChangeKind = ChangeKind.OWN
+    """The kind of change that could help it since its last attempt."""
     changed: int = 0
+    """The position of the last event about its own Pods and groups."""
     woken: int = 0
+    """The position of the first event about other objects since the last attempt that could help it."""
     snapshot: int = 0
+    """The position of the State that its last attempt saw."""
     due_us: int = 0
+    """When its backoff ends."""
     last_attempt: int = 0
+    """The position of its last attempt."""
     findings: bytes = b""
+    """A digest of what its last attempt found."""
     findings_at: int = 0
+    """The position of the attempt that logged these findings in full."""
     gate: QueueGate | None = None
     incomplete_us: int | None = None
+    """Since when its Pods have had no root group; None if they have a root."""
+
+    # The remaining fields are ganger's own. With their defaults, the order is that of kube-scheduler.
     is_short: bool = False
+    """Some of its Pods are on nodes, but fewer than its minimum. Only set where ganger schedules a real
+    cluster, or under the policy `gpu`, which alone sets the next fields (`state/gpu/waits`)."""
     gpus: int = 0
+    """The GPUs that its pending Pods request, if small jobs go first."""
     admitted_us: int | None = None
+    """Since when Kueue has let it be tried; None without Kueue."""
     is_first_in_namespace: bool = False
+    """It is a single Pod that replaces a lost one, under the order `fair`."""
 
     @property
     def kind(self) -> str:
-        return self.name.partition("/")[0]
+        kind, _, _ = self.name.partition("/")
+        return kind
 
     @property
     def key(self) -> str:
-        return self.name.partition("/")[2]
+        _, _, key = self.name.partition("/")
+        return key
 
     @property
     def namespace(self) -> str:
-        return self.name.split("/", 2)[1]
+        _, namespace, _ = self.name.split("/", 2)
+        return namespace
 
     @property
     def incomplete_report_us(self) -> int | None:
@@ -189,10 +195,23 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
         return self.verdict in (LastOutcome.REJECTED, LastOutcome.WAITING)
 
     def sort_key(self) -> SortKey:
-        """Return the key that orders the entities in the active queue."""
+        """Return the key that orders the entities in the active queue.
+
+        kube-scheduler compares only the priority and the timestamp. What follows the timestamp breaks ties,
+        so that a replay finds the same order.
+        """
         _, namespace, name = self.name.split("/", 2)
-        rank = -self.priority, not self.is_short, -1 if self.is_first_in_namespace else self.gpus
-        return (*rank, self.timestamp, self.arrival, namespace, name, self.uid)
+        size = -1 if self.is_first_in_namespace else self.gpus  # -1 goes even before jobs without GPUs
+        return (
+            -self.priority,
+            not self.is_short,  # the running Pods of a short gang use their nodes in vain until it is whole
+            size,
+            self.timestamp,
+            self.arrival,
+            namespace,
+            name,
+            self.uid,
+        )
 
 
 class PolicyIndex(Protocol):
@@ -242,18 +261,18 @@ class Queue:
         self.entities: dict[str, Entity] = {}
         self.last_changes = [0] * len(ChangeKind)
         self._versions: dict[str, int] = {}
-        """By name, the newest last."""
+        """The current version of each entity, by its name. The newest is last."""
         self.newest_version = 0
         self._untried: dict[str, int] = {}
         """Entities that are due at once, by name, with their versions. They are not in `_ready` yet: a group
         whose Pods are created one by one is sorted in once, when the next entity is asked for."""
-        self._ready: list[tuple[SortKey, int, str]] = []
+        self._ready: list[_Entry[SortKey]] = []
         """A heap of the entities that are due, in the order in which they are tried."""
-        self._by_due_time: list[tuple[int, SortKey, int, str]] = []
+        self._by_due_time: list[_Entry[tuple[int, SortKey]]] = []
         """A heap of the entities that are tried when their backoff ends, by that time."""
-        self._backoff_pods: list[tuple[int, SortKey, int, str]] = []
+        self._backoff_pods: list[_Entry[tuple[int, SortKey]]] = []
         """The same for refused single Pods, which are tried earlier if nothing else is due."""
-        self._incomplete: list[tuple[int, int, str]] = []
+        self._incomplete: list[_Entry[int]] = []
         """A heap of incomplete trees, which are gated, by the time at which their Pods report that."""
         self._asks: dict[str, RefusedRequest] = {}
         """What each entity asked for in its last attempt."""
@@ -264,10 +283,11 @@ class Queue:
         self._wake_condition_of: dict[str, tuple[WakeCondition, int]] = {}
         """The wake condition and the number of Pods of each entity in `_waiting_for_change`."""
         self.by_clock = False
-        """Whether a refused group is tried again after each backoff, even if nothing has changed."""
+        """Whether a refused group is tried after each backoff even without a change, as in kube-scheduler."""
         self.policy_index: PolicyIndex | None = None
         """Set by a policy that retries entities by its own rule. kube-scheduler has none."""
         self._touched: set[str] | None = None
+        """The set that `track_changes` has handed out."""
 
     def track_changes(self) -> set[str]:
         """Return a set to which this queue, but no copy, adds each entity that is put, woken or dropped."""
@@ -298,19 +318,18 @@ class Queue:
             return entity.gate.lane
         if entity.verdict is LastOutcome.UNTRIED:
             return Lane.ACTIVE
-        awake = self.is_woken(entity)
-        # A refused group is in backoff first, woken or not. A single Pod is in backoff only once it is woken.
-        if now < entity.due_us and (awake or not entity.is_pod):
+        is_woken = self.is_woken(entity)
+        # kube-scheduler puts a refused group into backoff at once, but a single Pod only once it is woken.
+        if now < entity.due_us and (is_woken or not entity.is_pod):
             return Lane.BACKOFF
-        return Lane.ACTIVE if awake else Lane.UNSCHEDULABLE
+        return Lane.ACTIVE if is_woken else Lane.UNSCHEDULABLE
 
     def is_woken(self, entity: Entity) -> bool:
-        """Whether something has changed since the entity's last attempt that could make it schedulable.
-
-        With timer-based retries (`by_clock`), this is always true, except for a refused single Pod.
-        """
+        """Whether the entity is to be tried again once its backoff is over."""
+        # kube-scheduler has queueing hints only for refused single Pods. It retries all else by the clock.
         if self.by_clock and not (entity.is_pod and entity.rejected):
             return True
+        # The attempt has not seen a change after its snapshot, even if the log has that change first.
         return self.last_wake_position(entity) > entity.snapshot
 
     def last_wake_position(self, entity: Entity) -> int:
@@ -331,7 +350,7 @@ class Queue:
         version = self._new_version(name)
         if self._touched is not None:
             self._touched.add(name)
-        if self._wake_condition_of:
+        if self._wake_condition_of:  # saves a call for each new Pod while nothing waits
             self._remove_from_waiting(name)
         if asks is not None:
             self._asks[name] = asks
@@ -340,8 +359,8 @@ class Queue:
             return
         # 3. A gated entity is not tried. Only the time at which it reports an incomplete tree is indexed.
         if entity.gate is not None:
-            if (reports_incomplete := entity.incomplete_report_us) is not None:
-                self._push_to_heap(self._incomplete, (reports_incomplete, version, name))
+            if (report_us := entity.incomplete_report_us) is not None:
+                self._push_to_heap(self._incomplete, (report_us, version, name))
             return
         # 4. Any other entity is due at once, or after its backoff, or it waits for a change.
         if entity.verdict is LastOutcome.UNTRIED:
@@ -349,11 +368,7 @@ class Queue:
         elif self.is_woken(entity):
             self._push_to_backoff(entity)
         elif entity.wakes_on is not ChangeKind.OWN:
-            shapes, pods, keys, _ = self._asks.get(name, _NO_REQUEST)
-            wake_condition = WakeCondition(entity.wakes_on, shapes, keys)
-            by_size = self._waiting_for_change[entity.wakes_on].setdefault(wake_condition, {})
-            by_size.setdefault(pods, {})[name] = None
-            self._wake_condition_of[name] = wake_condition, pods
+            self._add_to_waiting(entity)
 
     def _new_version(self, name: str) -> int:
         self.newest_version += 1
@@ -368,8 +383,8 @@ class Queue:
 
     def names_changed_since(self, version: int) -> Iterator[str]:
         """The names of the entities with a later version than `version`, the newest first."""
-        for name, own in reversed(self._versions.items()):
-            if own <= version:
+        for name, its_version in reversed(self._versions.items()):
+            if its_version <= version:
                 return
             yield name
 
@@ -391,7 +406,8 @@ class Queue:
 
     def last_change_position(self, kind: ChangeKind) -> int:
         """Return the log position of the last change of this ChangeKind or a lower one; 0 if none."""
-        return max(self.last_changes[1 : kind + 1], default=0)
+        # A change of the kind OWN concerns one entity, which has its position in `Entity.changed`.
+        return max(self.last_changes[ChangeKind.FREED : kind + 1], default=0)
 
     def record_and_wake(self, kind: ChangeKind, position: int) -> None:
         """Record a change of `kind` at `position` and wake every entity that waits for this kind."""
@@ -405,15 +421,19 @@ class Queue:
 
     def wake_conditions(self, kind: ChangeKind = ChangeKind.FREED) -> list[WakeCondition]:
         """The distinct conditions of entities that wait for changes of `kind`."""
-        found: list[WakeCondition] = []
-        for of_kind in filter(None, self._waiting_for_change[kind:]):
-            found.extend(of_kind)
-        return found
+        conditions: list[WakeCondition] = []
+        for of_kind in self._waiting_for_change[kind:]:  # who waits for a later kind waits for this one too
+            conditions += of_kind
+        return conditions
 
     def wake(self, wake_condition: WakeCondition, position: int, *, beyond: int = -1) -> None:
-        """Schedule a retry for the entities that wait on this condition and have over `beyond` Pods."""
+        """Schedule a retry for the entities that wait on this condition and have over `beyond` Pods.
+
+        A hint can spare the smaller ones: more room on a node is no help to a gang that fitted there before.
+        """
         by_size = self._waiting_for_change[wake_condition.change_kind][wake_condition]
-        for pods in [pods for pods in by_size if pods > beyond]:
+        woken_sizes = [pods for pods in by_size if pods > beyond]
+        for pods in woken_sizes:
             for name in by_size.pop(pods):
                 del self._wake_condition_of[name]
                 self._mark_woken(name, position)
@@ -432,6 +452,13 @@ class Queue:
         if self._touched is not None:
             self._touched.add(name)
 
+    def _add_to_waiting(self, entity: Entity) -> None:
+        asks = self._asks.get(entity.name, _NO_REQUEST)
+        wake_condition = WakeCondition(entity.wakes_on, asks.shapes, asks.keys)
+        by_size = self._waiting_for_change[entity.wakes_on].setdefault(wake_condition, {})
+        by_size.setdefault(asks.pods, {})[entity.name] = None
+        self._wake_condition_of[entity.name] = wake_condition, asks.pods
+
     def _remove_from_waiting(self, name: str) -> bool:
         """Remove `name` from `_waiting_for_change`, and return whether it was there."""
         found = self._wake_condition_of.pop(name, None)
@@ -447,18 +474,22 @@ class Queue:
         return True
 
     def _push_to_backoff(self, entity: Entity) -> None:
+        # In kube-scheduler, a group always serves its whole backoff, and so does a Pod after an error.
         heap = self._backoff_pods if entity.is_pod and entity.rejected else self._by_due_time
-        self._push_to_heap(heap, (entity.due_us, entity.sort_key(), self._versions[entity.name], entity.name))
+        key = entity.due_us, entity.sort_key()
+        self._push_to_heap(heap, (key, self._versions[entity.name], entity.name))
 
-    def _push_to_heap(self, heap: list[Entry], entry: Entry) -> None:
-        """Push an entry onto a heap, after purging its stale entries if the heap has grown too large."""
+    def _push_to_heap(self, heap: list[_Entry[_Key]], entry: _Entry[_Key]) -> None:
+        """Push an entry onto a heap, after purging its outdated entries if the heap has grown too large."""
+        # At this size, over half of the entries are outdated. So the pushes that made them pay for the purge.
         if len(heap) > 2 * len(self._versions) + _SPARE_ENTRIES:
             heap[:] = filter(self._is_entry_current, heap)
-            heapq.heapify(heap)
+            heapq.heapify(heap)  # what is left of a heap need not be a heap
         heapq.heappush(heap, entry)
 
-    def _is_entry_current(self, entry: tuple[Any, ...]) -> bool:
-        return bool(self._versions.get(entry[-1]) == entry[-2])
+    def _is_entry_current(self, entry: _Entry[_Key]) -> bool:
+        _, version, name = entry
+        return self._versions.get(name) == version
 
     def next_entity_to_try(self, now: int) -> Entity | None:
         """The entity to try at `now`: the head of the active lane; if that is empty, the single
@@ -466,22 +497,31 @@ class Queue:
         self._move_untried_to_ready()
         # 1. Entities whose backoff has ended become ready.
         for heap in (self._by_due_time, self._backoff_pods):
-            while (entry := self._peek_current(heap)) is not None and entry[0] <= now:
+            while (entry := self._peek_current(heap)) is not None:
+                (due_us, order), version, name = entry
+                if now < due_us:
+                    break
                 heapq.heappop(heap)
-                heapq.heappush(self._ready, (entry[1], entry[2], entry[3]))
+                heapq.heappush(self._ready, (order, version, name))
         # 2. The first ready entity is next.
         if (ready := self._peek_current(self._ready)) is not None:
-            entity = self.entities[ready[-1]]
+            _, _, name = ready
+            entity = self.entities[name]
             if self.lane_of(entity, now) is Lane.ACTIVE:
                 return entity
             return self._next_entity_by_search(now)  # `now` is earlier than in a call before
-        # 3. No entity is ready, so a single Pod may leave its backoff early.
-        in_backoff = self._peek_current(self._backoff_pods)
-        return None if in_backoff is None else self.entities[in_backoff[-1]]
+        # 3. No entity is ready, so a single Pod that leaves its backoff early delays nobody.
+        if (in_backoff := self._peek_current(self._backoff_pods)) is not None:
+            _, _, name = in_backoff
+            return self.entities[name]
+        return None
 
     @property
     def has_several_due(self) -> bool:
-        """Whether several entities may be ready to try, as of the last `next_entity_to_try` call."""
+        """Whether several entities may be ready to try, as of the last `next_entity_to_try` call.
+
+        Outdated entries count too: the answer only says whether decisions should share a transaction.
+        """
         self._move_untried_to_ready()
         if len(self._ready) + len(self._backoff_pods) > 1:
             return True
@@ -492,8 +532,8 @@ class Queue:
             self._push_to_heap(self._ready, (self.entities[name].sort_key(), version, name))
         self._untried.clear()
 
-    def _peek_current(self, heap: list[Entry]) -> Entry | None:
-        """Pop stale entries off the heap, and return its first valid entry without removing it."""
+    def _peek_current(self, heap: list[_Entry[_Key]]) -> _Entry[_Key] | None:
+        """Pop outdated entries off the heap, and return its first current entry without removing it."""
         while heap:
             entry = heap[0]
             if self._is_entry_current(entry):
@@ -519,16 +559,22 @@ class Queue:
         It is 0 if an entity can be tried at once, and None if all entities wait for a change.
         """
         self._move_untried_to_ready()
+        # A Pod in `_backoff_pods` counts, since it leaves its backoff early if nothing is ready.
         if self._peek_current(self._ready) is not None or self._peek_current(self._backoff_pods) is not None:
             return 0
-        entry = self._peek_current(self._by_due_time)
-        return None if entry is None else entry[0]
+        if (entry := self._peek_current(self._by_due_time)) is None:
+            return None
+        (due_us, _), _, _ = entry
+        return due_us
 
     def next_incomplete_report_time(self, now: int) -> int | None:
         """Return when Pods next get the "incomplete group tree" condition; None if none will."""
-        while (entry := self._peek_current(self._incomplete)) is not None and entry[0] <= now:
+        while (entry := self._peek_current(self._incomplete)) is not None:
+            report_us, _, _ = entry
+            if now < report_us:
+                return report_us
             heapq.heappop(self._incomplete)
-        return None if entry is None else entry[0]
+        return None
 
     def entities_by_lane(
         self, now: int, order: Callable[[Entity], tuple[Any, ...]] = Entity.sort_key
@@ -539,7 +585,8 @@ class Queue:
 
         def sort_key(entity: Entity) -> tuple[int, int, tuple[Any, ...]]:
             lane = lanes[entity.name]
-            return rank[lane], entity.due_us if lane is Lane.BACKOFF else 0, order(entity)
+            due_us = entity.due_us if lane is Lane.BACKOFF else 0  # entities leave the backoff by that time
+            return rank[lane], due_us, order(entity)
 
         for entity in sorted(self.entities.values(), key=sort_key):
             yield lanes[entity.name], entity

@@ -23,7 +23,7 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import CPU, EPHEMERAL_STORAGE, MEMORY, to_int64_or_text
 from ganger.domain.queue.minimum_demand import MinimumDemand
 from ganger.domain.queue.queue import SortKey
-from ganger.domain.state.gpu.entity_lines import NAMESPACE, EntityQueue
+from ganger.domain.state.gpu.entity_lines import EntityQueue
 
 _ROUNDED: Final = (CPU, MEMORY, EPHEMERAL_STORAGE)
 
@@ -48,7 +48,9 @@ class DemandClass:
     def __init__(self, rounded: MinimumDemand) -> None:
         self.rounded = rounded
         self.lines: dict[MinimumDemand, dict[QueuePartition, EntityQueue]] = {}
+        """The buckets, by exact demand and part."""
         self.heads: dict[QueuePartition, list[Head]] = {}
+        """The heads of each part's buckets, in the order of the queue."""
 
     def copy(self) -> "DemandClass":
         other = DemandClass(self.rounded)
@@ -59,7 +61,10 @@ class DemandClass:
 
     @property
     def lower_bound_demand(self) -> MinimumDemand:
-        return next(iter(self.lines)) if len(self.lines) == 1 else self.rounded
+        """A demand that no entity of the class is below."""
+        if len(self.lines) == 1:
+            return next(iter(self.lines))  # the exact demand rules out more than the rounded one
+        return self.rounded
 
     def entity_names(self) -> Iterator[str]:
         return (name for lines in self.lines.values() for line in lines.values() for _, name in line)
@@ -75,12 +80,22 @@ class DemandClass:
         `takes` is that filter. Iteration stops at the first entity name that the predicate `as_long_as`
         rejects; the predicate must reject all later names too.
         """
+        # This merges the buckets, but opens one only when its head is next: most are never read.
         heads, reached = self.heads[part], 0
-        begun: list[tuple[tuple[SortKey, str], int, EntityQueue]] = []
+        # A heap with the next entry of each open bucket, its index there, and the bucket.
+        begun: list[tuple[SortKey, str, int, EntityQueue]] = []
         while reached < len(heads) or begun:
-            if begun and (reached == len(heads) or begun[0][0][0] < heads[reached][0]):
-                _, index, bucket = heappop(begun)
-                if as_long_as is not None and not as_long_as(bucket[index][1]):
+            if reached == len(heads):
+                continues_bucket = True
+            elif not begun:
+                continues_bucket = False
+            else:
+                order_in_bucket, _, _, _ = begun[0]
+                order_of_head, _, _ = heads[reached]
+                continues_bucket = order_in_bucket < order_of_head
+            if continues_bucket:
+                _, name, index, bucket = heappop(begun)
+                if as_long_as is not None and not as_long_as(name):
                     return
             else:
                 _, name, demand = heads[reached]
@@ -92,26 +107,31 @@ class DemandClass:
                 index, bucket = 0, self.lines[demand][part]
             yield bucket[index]
             if index + 1 < len(bucket):
-                heappush(begun, (bucket[index + 1], index + 1, bucket))
+                next_order, next_name = bucket[index + 1]
+                heappush(begun, (next_order, next_name, index + 1, bucket))
 
     def add(self, name: str, order: SortKey, demand: MinimumDemand) -> None:
         part = _partition_of(order)
         bucket = self.lines.setdefault(demand, {}).setdefault(part, [])
-        bucket.insert(index := bisect_left(bucket, (order, name)), (order, name))
-        if index == 0:
+        index = bisect_left(bucket, (order, name))
+        bucket.insert(index, (order, name))
+        if index == 0:  # a bucket has one head, so this entity takes over from the former first
             heads = self.heads.setdefault(part, [])
             if len(bucket) > 1:
-                del heads[bisect_left(heads, bucket[1])]
+                former_first = bucket[1]
+                del heads[bisect_left(heads, former_first)]
             insort(heads, (order, name, demand))
 
     def remove(self, name: str, order: SortKey, demand: MinimumDemand) -> None:
         part, lines = _partition_of(order), self.lines[demand]
         bucket, heads = lines[part], self.heads[part]
-        del bucket[index := bisect_left(bucket, (order, name))]
+        index = bisect_left(bucket, (order, name))
+        del bucket[index]
         if index == 0:
             del heads[bisect_left(heads, (order, name))]
             if bucket:
                 insort(heads, (*bucket[0], demand))
+        # Readers take every key for a sign that some entity waits, so nothing empty may stay.
         if not bucket:
             del lines[part]
         if not lines:
@@ -126,15 +146,19 @@ class DemandClasses:
     def __init__(self) -> None:
         self.by_rounded: dict[MinimumDemand, DemandClass] = {}
         self._filed_under: dict[str, tuple[MinimumDemand, SortKey, MinimumDemand]] = {}
+        """By name: the rounded demand, the order and the exact demand that `add` has used."""
 
     def copy(self) -> "DemandClasses":
         other = DemandClasses()
-        other.by_rounded = {rounded: each.copy() for rounded, each in self.by_rounded.items()}
+        other.by_rounded = {rounded: of_class.copy() for rounded, of_class in self.by_rounded.items()}
         other._filed_under = self._filed_under.copy()
         return other
 
     def class_of(self, name: str) -> DemandClass | None:
-        return self.by_rounded[self._filed_under[name][0]] if name in self._filed_under else None
+        if name not in self._filed_under:
+            return None
+        rounded, _, _ = self._filed_under[name]
+        return self.by_rounded[rounded]
 
     def add(self, name: str, order: SortKey, demand: MinimumDemand) -> None:
         rounded = demand._replace(
@@ -155,13 +179,19 @@ class DemandClasses:
 
 
 def _partition_of(order: SortKey) -> QueuePartition:
-    return QueuePartition(order[NAMESPACE], order[1], order[2])
+    # The priority is left out, since it is part of the demand.
+    _priority, is_not_short, gpus, _timestamp, _arrival, namespace, _name, _uid = order
+    return QueuePartition(namespace, is_not_short, gpus)
 
 
 @bounded_cache(1024, key_bytes=2048)
 def _round_down_shape(shape: PodShape) -> PodShape:
-    requests = tuple(
-        (name, to_int64_or_text(1 << (int(amount).bit_length() - 1)) if name in _ROUNDED else amount)
-        for name, amount in shape.requests
-    )
-    return replace(shape, requests=requests, scored_cpu=0, scored_memory=0)
+    requests = []
+    for resource, amount in shape.requests:
+        if resource in _ROUNDED:
+            power_of_two = 1 << (int(amount).bit_length() - 1)
+            requests.append((resource, to_int64_or_text(power_of_two)))
+        else:
+            requests.append((resource, amount))
+    # The amounts for scoring do not decide whether a Pod fits, and would split the class again.
+    return replace(shape, requests=tuple(requests), scored_cpu=0, scored_memory=0)

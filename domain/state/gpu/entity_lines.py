@@ -8,7 +8,7 @@ from ganger.domain.queue.queue import SortKey
 
 TIMESTAMP: Final = 3
 NAMESPACE: Final = 5
-"""Indexes in a SortKey."""
+"""Indexes in a SortKey. The policy compares slices of it: `key[:TIMESTAMP]` is the rank without the age."""
 EntityQueue: TypeAlias = list[tuple[SortKey, str]]
 """Names of entities, in the order in which they are tried."""
 
@@ -48,7 +48,10 @@ class RefusedEntities(_SortedLines[MinimumDemand | None]):
     """
 
     def demand_of(self, name: str) -> MinimumDemand | None:
-        return self._filed_under[name][0] if name in self._filed_under else None
+        if name not in self._filed_under:
+            return None
+        demand, _ = self._filed_under[name]
+        return demand
 
 
 class NamespaceQueues(_SortedLines[str]):

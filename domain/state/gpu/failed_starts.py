@@ -12,8 +12,11 @@ from ganger.domain.state.state import State
 def note_gang_before_binding(state: State, group: str) -> None:
     """Record whether the gang of `group` is short already. Call it before a member is assumed."""
     root = _gang_of(state, group)
-    if root is None or is_being_bound(state, root.subject):
+    if root is None:
         return
+    if is_being_bound(state, root.subject):
+        return  # the members that were assumed before this one would make the gang look short
+    # Terminating members do not count toward the minimum, so a gang with only such members is not short.
     begins_anew = all(pod.deletion for pod in state.bound_pods_below(root.kind, root.key))
     if begins_anew:
         state.gpu.short_by_binding.pop(root.subject, None)

@@ -30,12 +30,15 @@ from ganger.domain.state.state import State
 
 
 def _apply_nodes_held(state: State, held: ev.NodesHeld, _: int, at: int) -> None:
-    part, entity = state.gpu, state.queue.entities.get(held.entity)
+    gpu, entity = state.gpu, state.queue.entities.get(held.entity)
     if entity is None:
         raise CorruptLog(f"{held.entity} cannot hold nodes: it is not in the queue")
-    before = part.holds.pop(held.entity, None) or HeldNodes((), at, part.turns.get(entity.namespace, 0))
-    if held.room and part.policy is not None:
-        part.holds[held.entity] = replace(before, room=held.room)
+    # A hold that moves to other nodes is still the same hold, so it keeps its beginning and its turn.
+    hold = gpu.holds.pop(held.entity, None)
+    if hold is None:
+        hold = HeldNodes((), since_us=at, turn_us=gpu.turns.get(entity.namespace, 0))
+    if held.room and gpu.policy is not None:  # an event without room ends the hold
+        gpu.holds[held.entity] = replace(hold, room=held.room)
 
 
 Reducer: TypeAlias = Callable[[State, Any, int, int], None]
@@ -54,38 +57,51 @@ REDUCERS: Final[Mapping[type[ev.Fact], Reducer]] = {
 def reduce_with_gpu_policy(
     reduce: Reducer, state: State, payload: ev.Payload, position: int, at: int
 ) -> None:
-    """Apply an event with the given reducer, then update the state of the policy `gpu`."""
-    part = state.gpu
-    setbacks = part.setbacks
-    field = "pod" if isinstance(payload, ev.PodBound) else POD_KEY_FIELDS.get(type(payload))
-    key = getattr(payload, field) if field and state.read_objects else None
-    before = None if key is None else job_records.capture_pod_before_event(state, key, payload)
+    """Apply an event with the given reducer, then update the state of the policy `gpu`.
+
+    This runs for every event, and most records are empty most of the time. So each step is guarded here,
+    where skipping it costs no call.
+    """
+    gpu = state.gpu
+    setbacks = gpu.setbacks
+    # 1. Note what the event is about to overwrite. A job has a record only if the log shows its owner.
+    key = before = None
+    if state.read_objects:
+        field = "pod" if isinstance(payload, ev.PodBound) else POD_KEY_FIELDS.get(type(payload))
+        if field is not None:
+            key = getattr(payload, field)
+            before = job_records.capture_pod_before_event(state, key, payload)
     if type(payload) is ev.PodAssumed and payload.group:
         failed_starts.note_gang_before_binding(state, payload.group)
-    follows_pods = part.holds or setbacks.refusals or setbacks.device_errors or setbacks.preemptions
-    if follows_pods and type(payload) in POD_KEY_FIELDS:
+    # 2. Apply the event.
+    if type(payload) in POD_KEY_FIELDS and (
+        gpu.holds or setbacks.refusals or setbacks.device_errors or setbacks.preemptions
+    ):
         _reduce_pod_event(reduce, state, payload, position, at)
     elif isinstance(payload, ev.NodeUpdated | ev.NodeDeleted) and setbacks.has_refusing_nodes:
         _reduce_node_event(reduce, state, payload, position, at)
     else:
         reduce_with_vacancies(reduce, state, payload, position, at)
+    # 3. Update the record of the job, and the places in the queue that follow from it.
     if key is not None:
         job_records.update_job_record(state, key, before, payload, at)
-    elif (part.jobs or part.failures) and isinstance(payload, ev.ObjectObserved | ev.ObjectGone):
+    elif (gpu.jobs or gpu.failures) and isinstance(payload, ev.ObjectObserved | ev.ObjectGone):
         job_records.drop_records_of_ended_jobs(state, payload)
-    if part.ahead:
+    if gpu.ahead:
         _reorder_returning_pods(state, f"Pod/{key}", position, at, is_new=before is None)
-    if part.holds:
+    # 4. Update the other records. They can end without an event of their own, so they are checked after each.
+    if gpu.holds:
         _drop_ended_holds(state, payload, at)
     if type(payload) is ev.BindingFailed and payload.group:
         failed_starts.note_failed_binding(state, payload.group, at)
-    if part.short_by_binding:
+    if gpu.short_by_binding:
         failed_starts.drop_gangs_no_longer_short(state)
-    if part.gated_preemptors:
+    if gpu.gated_preemptors:
         idle_nominations.drop_ended_gates(state)
     if setbacks.stuck:
         stuck_pods.unmark_stopped_pods(state)
-    if type(payload) is ev.PodEvicted and part.policy is not None:
+    # 5. Update the pauses. This must follow step 3, in which a job that starts takes over its entity's pause.
+    if type(payload) is ev.PodEvicted and gpu.policy is not None:
         pauses.record_victim(state, payload)
     if setbacks.preemptions or setbacks.holds:
         if type(payload) is ev.PodUpdated and payload.spared:
@@ -101,26 +117,34 @@ def _reorder_returning_pods(state: State, changed: str, position: int, at: int, 
     An hour after the loss, such Pods lose that advantage, but their waiting time still counts.
     """
     ahead, entities = state.gpu.ahead, state.queue.entities
-    some_end = min(ahead.values())[0] <= at
-    moved = sorted(name for name, (end, _) in ahead.items() if end <= at) if some_end else []
-    for name in moved:
-        del ahead[name]
-    if changed in ahead and changed not in entities and not job_records.is_being_bound(state, changed):
-        del ahead[changed]
-    elif changed in ahead and is_new:
-        moved.append(changed)
+    moved = []
+    # An evicted sweep has thousands of such Pods, and `min` is much quicker than a loop after each event.
+    first_end, _ = min(ahead.values())
+    if first_end <= at:
+        moved = sorted(name for name, (end, _) in ahead.items() if end <= at)
+        for name in moved:
+            del ahead[name]
+    if changed in ahead:
+        # A Pod whose binding is open keeps its place, since it is pending again if the binding fails.
+        if changed not in entities and not job_records.is_being_bound(state, changed):
+            del ahead[changed]
+        elif is_new:  # the reducer has queued it before it was known to be a replacement
+            moved.append(changed)
     for name in moved:
         if name in entities:
             update_single_pod_entity(state, name, state.pods[entities[name].key], position, at)
 
 
 def _reduce_pod_event(reduce: Reducer, state: State, payload: ev.Payload, position: int, at: int) -> None:
+    """Apply a Pod's event, and update the holds and setbacks of the node that it comes to or leaves."""
     key = getattr(payload, POD_KEY_FIELDS[type(payload)])
     before = state.pods.get(key)
+    # The reducer can change the Pod in place, so these values are read first.
     was_on = None if before is None or before.terminal else before.node
     had_started = before is not None and before.started_us is not None
     reduce_with_vacancies(reduce, state, payload, position, at)
-    if (pod := state.pods.get(key, before)) is None:
+    pod = state.pods.get(key, before)  # a deleted Pod still tells its job and its priority
+    if pod is None:
         return
     if state.gpu.setbacks.has_refusing_nodes:
         # A kubelet sets the start time when it admits a Pod, but also when it rejects and fails it.
@@ -131,10 +155,14 @@ def _reduce_pod_event(reduce: Reducer, state: State, payload: ev.Payload, positi
             state, pod, position, was_placed=was_on is not None, is_admitted=is_admitted
         )
     is_on = pod.node if key in state.pods and not pod.terminal else None
-    if was_on != is_on:
-        _count_hold_bypasses(state, pod, was_on or str(is_on), has_come=was_on is None)
-        if is_on is not None:
-            pauses.record_refilled_node(state, pod, is_on)
+    if was_on == is_on:
+        return
+    if was_on is not None:
+        _count_hold_bypasses(state, pod, was_on, has_come=False)
+    if is_on is not None:
+        if was_on is None:
+            _count_hold_bypasses(state, pod, is_on, has_come=True)
+        pauses.record_refilled_node(state, pod, is_on)
 
 
 def _reduce_node_event(
@@ -142,29 +170,36 @@ def _reduce_node_event(
 ) -> None:
     """Apply a node event, and stop avoiding a faulty node if it seems repaired (say, uncordoned)."""
     node = changed.key
-    is_relevant = node in state.nodes and getattr(changed, "object", None) is not UNSET
-    before = state.nodes.facts(node) if is_relevant else None
-    reduce(state, changed, position, at)
-    if before is None:
+    has_same_object = getattr(changed, "object", None) is UNSET
+    if node not in state.nodes or has_same_object:
+        reduce(state, changed, position, at)
         return
-    now = state.nodes.facts(node) if node in state.nodes else None
-    forgets = now is None or (before.unschedulable and not now.unschedulable)
-    if now is None or forgets or (now.allocatable, now.taints) != (before.allocatable, before.taints):
-        refusals.stop_skipping_node(state, node, position, at, forgets=forgets)
-        node_closures.reopen_changed_node(state, node, at, forgets=forgets)
+    before = state.nodes.facts(node)
+    reduce(state, changed, position, at)
+    if node in state.nodes:
+        after = state.nodes.facts(node)
+        # To cordon and uncordon a node is how an administrator tells ganger of a repair.
+        forgets = before.unschedulable and not after.unschedulable
+        # New devices or taints may be a repair, too. That earns the node another try, but as a last choice.
+        if not forgets and (after.allocatable, after.taints) == (before.allocatable, before.taints):
+            return
+    else:
+        forgets = True  # a later node of the same name has refused nothing
+    refusals.stop_skipping_node(state, node, position, at, forgets=forgets)
+    node_closures.reopen_changed_node(state, node, at, forgets=forgets)
 
 
 def rebuild_gpu_policy_state(state: State, at: int) -> None:
     """Rebuild `state.gpu` after the policy or the scheduler names have changed."""
-    part = state.gpu
-    part.in_use = {}
+    gpu = state.gpu
+    gpu.in_use = {}  # the settings say which resources count as GPUs
     for pod in state.pods.values():
         if pod.node is not None and not pod.terminal:
-            part.update_gpu_usage(pod.node, pod, 1, state.gpus_of)
-    if part.policy is None:
-        part.holds, part.turns, part.setbacks = {}, {}, Setbacks()
-        part.jobs, part.ahead, part.failures = {}, {}, {}
-        part.gated_preemptors, part.short_by_binding = {}, {}
+            gpu.update_gpu_usage(pod.node, pod, 1, state.gpus_of)
+    if gpu.policy is None:  # no event updates these records under another policy
+        gpu.holds, gpu.turns, gpu.setbacks = {}, {}, Setbacks()
+        gpu.jobs, gpu.ahead, gpu.failures = {}, {}, {}
+        gpu.gated_preemptors, gpu.short_by_binding = {}, {}
     refresh_all_vacancies(state, at)
 
 
@@ -174,15 +209,20 @@ def _drop_ended_holds(state: State, after: ev.Payload, at: int) -> None:
     No event marks that. If a scheduling attempt ended the reservation, record the time for the gang's
     namespace, so that the fair order can give other namespaces their turn.
     """
-    part = state.gpu
-    for name in list(part.holds):
+    gpu = state.gpu
+    for name in list(gpu.holds):
         entity = state.queue.entities.get(name)
-        if entity is None or entity.gate is not None or entity.verdict is not LastOutcome.REJECTED:
-            del part.holds[name]
-            if entity and isinstance(after, ev.GroupAttempted) and part.policy and part.policy.order == FAIR:
-                waiting = state.gpu.backlog.ungated.lines
-                part.turns = {each: ended for each, ended in part.turns.items() if each in waiting}
-                part.turns[entity.namespace] = at
+        if entity is not None and entity.gate is None and entity.verdict is LastOutcome.REJECTED:
+            continue
+        del gpu.holds[name]
+        is_fair = gpu.policy is not None and gpu.policy.order == FAIR
+        if is_fair and entity is not None and isinstance(after, ev.GroupAttempted):
+            # A turn only orders the namespaces that wait, so the others are forgotten.
+            waiting = gpu.backlog.ungated.lines
+            gpu.turns = {
+                namespace: turn_us for namespace, turn_us in gpu.turns.items() if namespace in waiting
+            }
+            gpu.turns[entity.namespace] = at
 
 
 def _count_hold_bypasses(state: State, pod: Pod, node: str, *, has_come: bool) -> None:
@@ -191,14 +231,26 @@ def _count_hold_bypasses(state: State, pod: Pod, node: str, *, has_come: bool) -
     The record is cleared when a Pod without higher priority leaves the node: the gang has then made progress.
     """
     holds, root = state.gpu.holds, state.group_of(state.entity_name(pod))
-    priority = pod.spec.priority if root is None else root.priority
+    priority = (
+        pod.spec.priority if root is None else root.priority
+    )  # a member counts with its gang's priority
     for name, held in holds.items():
-        entity = state.queue.entities.get(name)
-        if entity is None or all(each.node != node for each in held.room):
+        holder = state.queue.entities.get(name)
+        if holder is None or all(room.node != node for room in held.room):
             continue
-        if priority <= entity.priority:
-            holds[name] = held if has_come else replace(held, passed_by=())
-        elif has_come and (job := state.entity_name(pod)) not in held.passed_by:
-            wanted = state.pods.get(held.room[0].pod)
-            if state.gpus_of(pod) or not (wanted and state.gpus_of(wanted)):
-                holds[name] = replace(held, passed_by=(*held.passed_by, job)[-HeldNodes.FUTILE_AFTER :])
+        if priority <= holder.priority:
+            if not has_come:
+                holds[name] = replace(held, passed_by=())
+        elif has_come:
+            job = state.entity_name(pod)
+            if job not in held.passed_by and _competes_with_hold(state, pod, held):
+                passed_by = (*held.passed_by, job)
+                holds[name] = replace(held, passed_by=passed_by[-HeldNodes.FUTILE_AFTER :])
+
+
+def _competes_with_hold(state: State, pod: Pod, held: HeldNodes) -> bool:
+    """Whether `pod` takes what the holder waits for. A Pod without GPUs takes no GPUs from it."""
+    if state.gpus_of(pod):
+        return True
+    wanted = state.pods.get(held.room[0].pod)
+    return wanted is None or not state.gpus_of(wanted)

@@ -46,9 +46,8 @@ def expired_nomination_events(state: State, now: int) -> list[PodNominated]:
 
 def next_nomination_expiry(state: State) -> int | None:
     """Return when the next nomination expires, unless its job changes. The time can be in the past."""
-    return min(
-        (expiry for expiry in nomination_expiry_times(state).values() if expiry <= LATEST), default=None
-    )
+    expiries = nomination_expiry_times(state).values()
+    return min((expiry for expiry in expiries if expiry <= LATEST), default=None)
 
 
 def ends_expired_nomination(state: State, event: PodNominated, at: int) -> bool:
@@ -61,7 +60,9 @@ def nomination_expiry_times(state: State) -> dict[str, int]:
     """Return when the nomination of each Pod that cannot start expires, by the Pod's key."""
     if state.policy is None or not state.nominated:
         return {}
-    keep_us = state.policy.hold_for_lost_member_us or 0
+    keep_us = state.policy.hold_for_lost_member_us
+    if keep_us is None:  # nothing is kept for a lost member, so neither are the nominations
+        keep_us = 0
     return state.cached(
         nomination_expiry_times,
         state.position,
@@ -72,7 +73,7 @@ def nomination_expiry_times(state: State) -> dict[str, int]:
 def _idle_pods(state: State) -> Iterator[tuple[str, int]]:
     """Yield the key of each nominated Pod that cannot start, and since when."""
 
-    @cache
+    @cache  # all Pods of a gang get the same answer, which reads all of them
     def blocked_since(name: str) -> int | None:
         entity = state.queue.entities[name]
         if entity.gate is not None:

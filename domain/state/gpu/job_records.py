@@ -38,7 +38,9 @@ _REVISIONS: Final = ("controller-revision-hash", "pod-template-hash")
 
 def job_subject_of(state: State, pod: Pod) -> str:
     """Return the ID (`Kind/namespace/name`) of the Pod's job: its gang, its controller, or the Pod."""
-    return (pod.group is None and controller_of(pod)) or state.entity_name(pod)
+    if pod.group is None and (controller := controller_of(pod)):
+        return controller  # the single Pods of one controller are one job
+    return state.entity_name(pod)
 
 
 def job_subject_of_entity(state: State, entity: Entity) -> str:
@@ -47,12 +49,18 @@ def job_subject_of_entity(state: State, entity: Entity) -> str:
 
 def job_record_of(state: State, pod: Pod) -> JobRecord | None:
     """Return the history of the Pod's job; None if it has none for this Pod template revision."""
-    record = state.gpu.jobs.get(job_subject_of(state, pod)) if state.gpu.jobs else None
-    return record if record is not None and record.revision == _template_revision_of(pod) else None
+    if not state.gpu.jobs:
+        return None
+    record = state.gpu.jobs.get(job_subject_of(state, pod))
+    if record is None or record.revision != _template_revision_of(pod):  # a rollout begins a new job
+        return None
+    return record
 
 
 def return_window_end(record: JobRecord | None) -> int | None:
-    return None if record is None or record.lost_us is None else record.lost_us + RETURN_US
+    if record is None or record.lost_us is None:
+        return None
+    return record.lost_us + RETURN_US
 
 
 def is_in_return_window(record: JobRecord | None, now: int) -> bool:
@@ -65,7 +73,10 @@ def has_run_for_ten_minutes(since: int | None, now: int) -> bool:
 
 def job_controller_backoff_us(record: JobRecord) -> int:
     """Return the Job controller's delay after the last failure; 0 for Pods of another controller."""
-    return record.failures and min(_FIRST_BACKOFF_US << min(record.failures - 1, 16), LONGEST_JOB_BACKOFF_US)
+    if not record.failures:
+        return 0
+    doublings = min(record.failures - 1, 16)  # more would be over the limit anyway
+    return min(_FIRST_BACKOFF_US << doublings, LONGEST_JOB_BACKOFF_US)
 
 
 class PodBeforeEvent(NamedTuple):
@@ -81,34 +92,46 @@ class PodBeforeEvent(NamedTuple):
 def capture_pod_before_event(state: State, key: str, payload: ev.Payload) -> PodBeforeEvent | None:
     if (pod := state.pods.get(key)) is None:
         return None
-    entity = state.entity_of(pod) if type(payload) in (ev.PodAssumed, ev.PodBound) else None
-    root = None if entity is None or entity.is_pod else state.group_of(entity.name)
-    since = None if entity is None or (root is not None and state.has_minimum(root)) else entity.timestamp
-    return PodBeforeEvent(pod, job_subject_of(state, pod), pod.node, _is_active(state, pod), since)
+    waiting_since = None
+    # The entity ends when its Pods have nodes, so this is the last moment to read how long it has waited.
+    if type(payload) in (ev.PodAssumed, ev.PodBound) and (entity := state.entity_of(pod)) is not None:
+        root = None if entity.is_pod else state.group_of(entity.name)
+        if root is None or not state.has_minimum(root):  # a member above the minimum starts nothing
+            waiting_since = entity.timestamp
+    return PodBeforeEvent(pod, job_subject_of(state, pod), pod.node, _is_active(state, pod), waiting_since)
 
 
 def update_job_record(
     state: State, key: str, before: PodBeforeEvent | None, payload: ev.Payload, at: int
 ) -> None:
+    """Update the record of a job after an event about its Pod `key`. `before` is None for a new Pod."""
     pod, jobs = state.pods.get(key), state.gpu.jobs
     if before is None:
+        # The new members of a gang need no match: they are one entity, which asks `carried_over_wait`.
         if pod is not None and pod.group is None and pod.node is None:
             _match_new_pod_to_lost_pod(state, pod, at)
         return
+    # 1. The job is about to start. Its bindings can still fail, so its wait is only noted.
     if before.waiting_since is not None and (record := _get_or_create_record(state, before)) is not None:
         jobs[before.job] = replace(record, starting_wait_us=max(at - before.waiting_since, 0))
-    # The last answer to the bindings of a gang can be the refusal of a member above its minimum.
-    is_answer = isinstance(payload, ev.PodBound) or (before.pod.group and type(payload) is ev.BindingFailed)
-    if is_answer and (record := jobs.get(before.job)):
-        if has_entity_started(state, state.entity_name(before.pod)):
+    # 2. It starts with the last answer to its bindings. That can be the refusal of a spare member.
+    is_refused_member = before.pod.group is not None and type(payload) is ev.BindingFailed
+    if isinstance(payload, ev.PodBound) or is_refused_member:
+        record = jobs.get(before.job)
+        if record is not None and has_entity_started(state, state.entity_name(before.pod)):
             jobs[before.job] = _job_record_after_start(state, record, before.pod, at, is_whole=True)
-    elif isinstance(payload, ev.PodEvicted) and (record := _get_or_create_record(state, before)):
-        if payload.released:
+    # 3. Its Pod is evicted.
+    elif isinstance(payload, ev.PodEvicted) and (record := _get_or_create_record(state, before)) is not None:
+        if payload.released:  # it must not return: it would take back the nodes that it was released from
             jobs[before.job] = replace(record, lost_us=None, is_released=True)
         else:  # a hold on its nodes ends before its deletion shows
             jobs[before.job] = _with_nodes_held_by_others(state, record, before)
-    if before.is_active and not (pod is not None and _is_active(state, pod)):
-        _record_pod_end(state, before, pod or before.pod, at)
+    # 4. Its Pod ends, or is being deleted.
+    if before.is_active:
+        if pod is None:
+            _record_pod_end(state, before, before.pod, at)
+        elif not _is_active(state, pod):
+            _record_pod_end(state, before, pod, at)
 
 
 def has_entity_started(state: State, name: str) -> bool:
@@ -118,10 +141,15 @@ def has_entity_started(state: State, name: str) -> bool:
 
 
 def is_being_bound(state: State, name: str) -> bool:
+    """Whether a Pod of the entity `name` has a node, but its binding is neither confirmed nor refused."""
+    if not state.assumed:
+        return False
     kind, _, key = name.partition("/")
-    leaves = () if kind == "Pod" else state.leaf_group_keys(kind, key)
-    bound = (pod for leaf in leaves for pod in reversed(state.members_of(leaf).bound))
-    return bool(state.assumed) and any(pod in state.assumed for pod in (bound if leaves else [key]))
+    leaves = [] if kind == "Pod" else state.leaf_group_keys(kind, key)
+    if not leaves:
+        return key in state.assumed
+    # This is asked after each confirmed binding of a gang, and the last members are the likeliest to be open.
+    return any(pod in state.assumed for leaf in leaves for pod in reversed(state.members_of(leaf).bound))
 
 
 def is_preemption_victim(pod: Pod) -> bool:
@@ -134,7 +162,9 @@ def _is_active(state: State, pod: Pod) -> bool:
 
 
 def _template_revision_of(pod: Pod) -> str:
-    return next((value for label, value in pod.labels if label in _REVISIONS), "") if pod.service else ""
+    if not pod.service:
+        return ""  # only services have rollouts
+    return next((value for label, value in pod.labels if label in _REVISIONS), "")
 
 
 def _get_or_create_record(state: State, before: PodBeforeEvent) -> JobRecord | None:
@@ -143,15 +173,21 @@ def _get_or_create_record(state: State, before: PodBeforeEvent) -> JobRecord | N
     Return None for an old Pod of a rollout, or if a new record is needed but no owner wants Pods.
     """
     record, revision = state.gpu.jobs.get(before.job), _template_revision_of(before.pod)
-    if record is not None and (record.revision == revision or before.waiting_since is None):
-        return record if record.revision == revision else None  # an old Pod of a rollout is no loss
+    if record is not None:
+        if record.revision == revision:
+            return record
+        # Only a start begins the record of another revision. An old Pod of a rollout is no loss.
+        if before.waiting_since is None:
+            return None
     objects, pod = state.read_objects, before.pod
-    owner = (pod.group and operator_job_of(objects, pod)) or controller_of(pod)
-    return (
-        JobRecord(owner, revision, whole_us=pod.started_us)
-        if owner and wanted_pod_count(objects, owner)
-        else None
-    )
+    owner = None
+    if pod.group is not None:
+        owner = operator_job_of(objects, pod)  # an operator can make the whole gang again, Jobs included
+    if owner is None:
+        owner = controller_of(pod)
+    if not owner or not wanted_pod_count(objects, owner):
+        return None  # no Pod is known to come back
+    return JobRecord(owner, revision, whole_us=pod.started_us)
 
 
 def _job_record_after_start(
@@ -159,19 +195,25 @@ def _job_record_after_start(
 ) -> JobRecord:
     """Return the job's record, updated for a start. `is_whole` says whether the gang got its minimum."""
     pause = state.gpu.setbacks.preemptions.get(state.entity_name(pod))
-    if pause is not None and pause.victims:
+    if (
+        pause is not None and pause.victims
+    ):  # a start does not pay for these evictions, only a proper run does
         record = replace(record, unpaid=pause, pause=None)
-    else:  # it has evicted nothing for this start, so its pause applies to its further Pods
-        record = replace(record, pause=pause or record.pause)
-    if record.starting_wait_us is None:
-        return record if record.whole_us is not None else replace(record, whole_us=at)
+    elif pause is not None:  # it has evicted nothing for this start, so its pause applies to its further Pods
+        record = replace(record, pause=pause)
+    if record.starting_wait_us is None:  # no wait ends here, as when a gang gets a member above its minimum
+        if record.whole_us is None:
+            return replace(record, whole_us=at)
+        return record
+    # A gang has started as a whole. Single Pods are counted off as their replacements are created.
+    lacking = record.lacking if pod.group is None else 0
     return replace(
         record,
         waited_us=record.starting_wait_us,
         starting_wait_us=None,
         started_us=at,
         whole_us=at if is_whole else None,
-        lacking=record.lacking if pod.group is None else 0,
+        lacking=lacking,
         is_disrupted=False,
         held_by_others=(),
         is_released=False,
@@ -180,51 +222,89 @@ def _job_record_after_start(
 
 def _record_pod_end(state: State, before: PodBeforeEvent, pod: Pod, at: int) -> None:
     jobs = state.gpu.jobs
-    if pod.phase == "Succeeded":
+    if pod.phase == "Succeeded":  # a success is a proper run, and it resets the Job controller's backoff
         if before.job in jobs:
             jobs[before.job] = replace(jobs[before.job], lost_us=None, failures=0, pause=None, unpaid=None)
         return
-    is_ours = pod.spec.scheduler in (state.schedules or state.config.scheduler_names)
-    if not is_ours or (before.node is None and before.job not in jobs):
+    if not is_scheduled_by_ganger(state, pod):
         return
+    if before.node is None and before.job not in jobs:
+        return  # a job that has never started has no place to keep
     if (record := _get_or_create_record(state, before)) is None:
         return
-    if (name := dict(pod.labels).get(JOB_NAME)) is not None:  # it counts a deleted Pod as failed, too
-        job = f"Job/{pod.namespace}/{name}"
-        earlier = (
-            record.failures or state.gpu.failures.pop(job, 0) or failed_pod_count(state.read_objects, job)
+    if (name := dict(pod.labels).get(JOB_NAME)) is not None:  # a Job counts a deleted Pod as failed, too
+        record = replace(
+            record, failures=_take_earlier_failures(state, record, f"Job/{pod.namespace}/{name}") + 1
         )
-        record = replace(record, failures=earlier + 1)
-    if before.node is not None and pod.group is not None and record.starting_wait_us is not None:
-        record = (
-            record if record.is_released else _job_record_after_start(state, record, pod, at, is_whole=False)
-        )
+    # A pending Pod had no place, and a released gang begins as a new job.
     if before.node is not None and not record.is_released:
-        begins = pod.started_us, pod.started_us if pod.group is None else record.whole_us
-        if all(has_run_for_ten_minutes(each, at) for each in begins):
-            record = replace(record, lost_us=at, pause=None, unpaid=None)
-        if record.whole_us is not None and not _still_has_minimum(state, before.job):
-            record = replace(record, whole_us=None)
-        lost_us = at if record.lost_us is None else record.lost_us
-        pause = record.unpaid or record.pause
-        record = replace(record, lost_us=lost_us, lacking=record.lacking + 1, pause=pause, unpaid=None)
-        if not is_preemption_victim(pod):
-            record = _with_nodes_held_by_others(state, record, before)
-        if pod.group is not None and pod.disruption is not None:
-            record = replace(record, is_disrupted=True)
+        if pod.group is not None and record.starting_wait_us is not None:
+            # The gang was bound only in part. That counts as a start, or it would lose its wait.
+            record = _job_record_after_start(state, record, pod, at, is_whole=False)
+        record = _job_record_after_loss(state, record, before, pod, at)
     jobs[before.job] = record
 
 
+def is_scheduled_by_ganger(state: State, pod: Pod) -> bool:
+    """Whether ganger would place the Pod's replacement. Another scheduler ignores what ganger keeps."""
+    if state.schedules:
+        return pod.spec.scheduler in state.schedules
+    return pod.spec.scheduler in state.config.scheduler_names
+
+
+def _take_earlier_failures(state: State, record: JobRecord, job: str) -> int:
+    """Return how many Pods of a Job have failed so far, and remove a count saved at its suspension.
+
+    The Job's status is the last resort, since it lacks the failures that a `podFailurePolicy` ignores.
+    """
+    if record.failures:
+        return record.failures
+    if saved := state.gpu.failures.pop(job, 0):
+        return saved
+    return failed_pod_count(state.read_objects, job)
+
+
+def _job_record_after_loss(
+    state: State, record: JobRecord, before: PodBeforeEvent, pod: Pod, at: int
+) -> JobRecord:
+    """Return the job's record, updated for the loss of a Pod that was on a node."""
+    # A gang works only while it has its minimum, so the run of one member is not enough.
+    has_run_properly = has_run_for_ten_minutes(pod.started_us, at) and (
+        pod.group is None or has_run_for_ten_minutes(record.whole_us, at)
+    )
+    if has_run_properly:  # that earns a new hour, and pays for its evictions
+        record = replace(record, lost_us=at, pause=None)
+    else:
+        if record.lost_us is None:  # else its hour goes on, so a job that keeps crashing gets only one
+            record = replace(record, lost_us=at)
+        if record.unpaid is not None:  # it has evicted Pods in vain
+            record = replace(record, pause=record.unpaid)
+    record = replace(record, lacking=record.lacking + 1, unpaid=None)
+    if record.whole_us is not None and not _still_has_minimum(state, before.job):
+        record = replace(record, whole_us=None)
+    if not is_preemption_victim(pod):  # for a victim, the holds were noted at its eviction
+        record = _with_nodes_held_by_others(state, record, before)
+    if pod.group is not None and pod.disruption is not None:
+        record = replace(record, is_disrupted=True)
+    return record
+
+
 def _with_nodes_held_by_others(state: State, record: JobRecord, lost: PodBeforeEvent) -> JobRecord:
+    """Return the record with the nodes that a returning gang must leave to those who held them first.
+
+    They are noted at the loss, since later holds depend on the capacity that is kept for this gang.
+    """
     nodes = set(record.held_by_others)
-    for name, held in state.gpu.holds.items() if lost.pod.group is not None else ():
-        holder = state.queue.entities.get(name)
-        if name != lost.job and holder is not None and holder.priority >= lost.pod.spec.priority:
-            nodes.update(each.node for each in held.room)
+    if lost.pod.group is not None:
+        for name, held in state.gpu.holds.items():
+            holder = state.queue.entities.get(name)
+            if name != lost.job and holder is not None and holder.priority >= lost.pod.spec.priority:
+                nodes.update(room.node for room in held.room)
     return replace(record, held_by_others=tuple(sorted(nodes)))
 
 
 def _still_has_minimum(state: State, gang: str) -> bool:
+    """Whether a gang has its minimum without its terminating members."""
     if (root := state.group_of(gang)) is None:
         return False
     leaving = Counter(str(pod.group) for pod in state.bound_pods_below(root.kind, root.key) if pod.deletion)
@@ -233,26 +313,31 @@ def _still_has_minimum(state: State, gang: str) -> bool:
 
 def _match_new_pod_to_lost_pod(state: State, pod: Pod, at: int) -> None:
     """Let a new Pod inherit the queue position of a Pod that its job has recently lost."""
-    record, part = job_record_of(state, pod), state.gpu
-    if record is not None and record.lacking:
-        end = return_window_end(record)
-        if end is not None and at < end:
-            part.ahead[pod.subject] = end, record.waited_us
-        part.jobs[job_subject_of(state, pod)] = replace(
-            record, lacking=record.lacking - 1 if end and at < end else 0
-        )
+    record = job_record_of(state, pod)
+    if record is None or not record.lacking:
+        return
+    end = return_window_end(record)
+    if end is not None and at < end:
+        state.gpu.ahead[pod.subject] = end, record.waited_us
+        lacking = record.lacking - 1  # only as many Pods go ahead as were lost
+    else:
+        lacking = 0  # the hour is over for all of its losses
+    state.gpu.jobs[job_subject_of(state, pod)] = replace(record, lacking=lacking)
 
 
 def carried_over_wait(state: State, entity: Entity, newest: Pod) -> int:
     """Return the waiting time that replacement Pods inherit from their job's last start; else 0."""
     if entity.is_pod:
-        return state.gpu.ahead.get(entity.name, (0, 0))[1]
+        _, waited_us = state.gpu.ahead.get(entity.name, (0, 0))
+        return waited_us
     record = job_record_of(state, newest)
     if record is None or not record.lacking:
         return 0
+    # It is the Pod's creation that must be in the hour, so that a binding which fails later keeps the wait.
     if not (record.is_disrupted or is_in_return_window(record, newest.created_us)):
         return 0
-    counted = max(record.started_us - newest.created_us, 0)  # a Pod that was pending then has its own wait
+    # A Pod that was pending at that start has its own wait, which must not count twice.
+    counted = max(record.started_us - newest.created_us, 0)
     return max(record.waited_us - counted, 0)
 
 
@@ -266,14 +351,18 @@ def goes_first_in_namespace(state: State, entity: Entity) -> bool:
 
 def drop_records_of_ended_jobs(state: State, changed: ev.ObjectObserved | ev.ObjectGone) -> None:
     """Drop the records of the jobs whose owner has ended, is suspended, or is gone."""
-    names = f"{changed.kind}/{changed.key}", f"{changed.kind.partition('.')[0]}/{changed.key}"
-    if wanted_pod_count(state.read_objects, names[0]) == 0:
-        for job in [job for job, record in state.gpu.jobs.items() if record.owner in names]:
-            if not wanted_pod_count(state.read_objects, state.gpu.jobs[job].owner):
-                record = state.gpu.jobs.pop(job)
-                if names[1].startswith("Job/") and record.failures > failed_pod_count(
-                    state.read_objects, record.owner
-                ):
-                    state.gpu.failures[record.owner] = record.failures
+    gpu, objects = state.gpu, state.read_objects
+    # An owner is named with its API group if it is a custom resource, and else without.
+    bare_kind, _, _ = changed.kind.partition(".")
+    full_name, bare_name = f"{changed.kind}/{changed.key}", f"{bare_kind}/{changed.key}"
+    if wanted_pod_count(objects, full_name) == 0:
+        owned = [(job, record) for job, record in gpu.jobs.items() if record.owner in (full_name, bare_name)]
+        for job, record in owned:
+            if wanted_pod_count(objects, record.owner):
+                continue  # its owner has the same kind and name as `changed`, but another API group
+            del gpu.jobs[job]
+            # A resumed Job still backs off for the failures that its status ignores.
+            if bare_kind == "Job" and record.failures > failed_pod_count(objects, record.owner):
+                gpu.failures[record.owner] = record.failures
     if isinstance(changed, ev.ObjectGone):
-        state.gpu.failures.pop(names[1], None)
+        gpu.failures.pop(bare_name, None)

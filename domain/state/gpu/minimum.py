@@ -39,7 +39,9 @@ def _do_followers_complete_minimum(state: State, group: Group, count_members: Ca
     if not group.followers or state.policy is None:
         return False
     pending = state.members_of(group.key).pending
-    expected = sum(each.count for each in group.followers if f"{group.namespace}/{each.leader}" in pending)
+    expected = sum(
+        followers.count for followers in group.followers if f"{group.namespace}/{followers.leader}" in pending
+    )
     present = count_members(group.key)
     return present < group.min_count <= present + expected
 
@@ -69,20 +71,21 @@ def irreplaceable_members(state: State, group: Group) -> frozenset[str]:
     members = state.members_of(group.key)
     if group.policy != "gang" or (members.created_count <= group.min_count and not group.task_minimums):
         return frozenset()
-    found = (state.pods[key] for key in (*members.bound, *members.pending))
-    pods = sorted(
-        (pod for pod in found if pod.deletion is None),
-        key=lambda pod: (not _is_index_zero(pod), pod.node is None, pod.arrival),
-    )
-    needed = {
-        pod.key
-        for task, count in group.task_minimums
-        for pod in [each for each in pods if _volcano_task_of(each) == task][:count]
-    }
+    all_pods = (state.pods[key] for key in (*members.bound, *members.pending))
+    pods = [pod for pod in all_pods if pod.deletion is None]
+    # A task's minimum is made of the Pods that are needed anyway, and then of those that have a node already.
+    pods.sort(key=lambda pod: (not _is_index_zero(pod), pod.node is None, pod.arrival))
+    needed: set[str] = set()
+    for task, count in group.task_minimums:
+        of_task = [pod.key for pod in pods if _volcano_task_of(pod) == task]
+        needed.update(of_task[:count])
     templates = Counter(map(_template_key, pods))
-    alone = {pod.key for pod in pods if templates[_template_key(pod)] == 1}
-    for more in (alone, {pod.key for pod in pods if _is_index_zero(pod)}):
-        if len(needed | more) <= group.min_count:
+    alone = {pod.key for pod in pods if templates[_template_key(pod)] == 1}  # such as a launcher
+    with_index_zero = {pod.key for pod in pods if _is_index_zero(pod)}
+    for more in (alone, with_index_zero):
+        if (
+            len(needed | more) <= group.min_count
+        ):  # the gang has not asked for these, so they raise no minimum
             needed |= more
     return frozenset(needed)
 
@@ -96,5 +99,5 @@ def _is_index_zero(pod: Pod) -> bool:
 
 
 def _template_key(pod: Pod) -> Hashable:
-    labels = tuple(each for each in pod.labels if each[0] not in _PER_POD_LABELS)
+    labels = tuple((key, value) for key, value in pod.labels if key not in _PER_POD_LABELS)
     return pod.spec.shape.requests, pod.spec.shape.images, labels

@@ -29,19 +29,21 @@ def preemption_pause(state: State, entity: Entity) -> Pause | None:
     """
     preemptions = state.gpu.setbacks.preemptions
     pause = preemptions.get(entity.name)
-    if (
-        pause is None
-        and state.gpu.jobs
-        and (record := state.gpu.jobs.get(job_subject_of_entity(state, entity)))
-    ):
-        has_paid = has_run_for_ten_minutes(record.whole_us, state.at)
-        pause = None if has_paid else record.pause  # its earlier Pods had evicted, and lost their nodes again
+    # New Pods are a new entity. If the earlier Pods had evicted and lost their nodes again, the job has the
+    # pause, until a proper run pays for those evictions.
+    if pause is None and state.gpu.jobs:
+        record = state.gpu.jobs.get(job_subject_of_entity(state, entity))
+        if record is not None and not has_run_for_ten_minutes(record.whole_us, state.at):
+            pause = record.pause
     if not preemptions or (job := _single_pod_controller(state, entity)) is None:
         return pause
-    of_job = (each for each in preemptions.values() if each.job == job)
-    if (longest := max(of_job, key=lambda each: (each.until_us, each.refilled), default=None)) is None:
+    # Without a shared pause, each Pod of a Job would evict in its turn.
+    of_job = [other for other in preemptions.values() if other.job == job]
+    if not of_job:
         return pause
-    pause = pause or Pause()
+    longest = max(of_job, key=lambda other: (other.until_us, other.refilled))
+    if pause is None:
+        pause = Pause()
     refilled = tuple(dict.fromkeys((*longest.refilled, *pause.refilled)))
     return replace(longest, victims=pause.victims, refilled=refilled)
 
@@ -57,21 +59,40 @@ def apply_pause_event(state: State, pause: ev.Paused, _: int, __: int) -> None:
         return
     setbacks = state.gpu.setbacks
     if isinstance(pause, ev.HoldPaused):
-        setbacks.holds[entity.name] = Pause(setbacks.holds.get(entity.name, Pause()).times + 1, pause.until)
+        times = setbacks.holds.get(entity.name, Pause()).times
+        setbacks.holds[entity.name] = Pause(times + 1, pause.until)
         return
-    before = preemption_pause(state, entity) or Pause()
-    times, job = before.times + (pause.until > before.until_us), _single_pod_controller(state, entity)
-    setbacks.preemptions[entity.name] = Pause(times, pause.until, refilled=before.refilled, job=job)
-    if (record := state.gpu.jobs.get(name := job_subject_of_entity(state, entity))) and record.pause:
-        state.gpu.jobs[name] = replace(record, pause=setbacks.preemptions[entity.name])
+    before = preemption_pause(state, entity)
+    if before is None:
+        before = Pause()
+    times = before.times
+    if pause.until > before.until_us:  # else a Pod only joins the pause that its job has already
+        times += 1
+    # The victims have caused this pause, and are dropped so that they cause no further one.
+    after = Pause(times, pause.until, refilled=before.refilled, job=_single_pod_controller(state, entity))
+    setbacks.preemptions[entity.name] = after
+    job = job_subject_of_entity(state, entity)
+    record = state.gpu.jobs.get(job)
+    if record is not None and record.pause is not None:  # the record outlives the entity
+        state.gpu.jobs[job] = replace(record, pause=after)
 
 
 def record_victim(state: State, evicted: ev.PodEvicted) -> None:
+    """Remember the victim, so that the preemptor pauses if it wants to evict again before it has started."""
     preemptions = state.gpu.setbacks.preemptions
-    entity = state.queue.entities.get(evicted.preemptor)
-    record = None if entity is None else state.gpu.jobs.get(job_subject_of_entity(state, entity))
-    before = preemptions.get(evicted.preemptor) or replace((record and record.pause) or Pause(), victims=())
+    before = preemptions.get(evicted.preemptor)
+    if before is None:
+        before = _pause_inherited_from_job(state, evicted.preemptor)
     preemptions[evicted.preemptor] = replace(before, victims=(*before.victims, evicted.pod))
+
+
+def _pause_inherited_from_job(state: State, name: str) -> Pause:
+    """Return the record with which an entity begins, so that the pauses of its job go on doubling."""
+    if (entity := state.queue.entities.get(name)) is not None:
+        record = state.gpu.jobs.get(job_subject_of_entity(state, entity))
+        if record is not None and record.pause is not None:
+            return replace(record.pause, victims=())
+    return Pause()
 
 
 def forget_spared_victim(state: State, key: str) -> None:
@@ -79,7 +100,8 @@ def forget_spared_victim(state: State, key: str) -> None:
     preemptions = state.gpu.setbacks.preemptions
     for name, pause in list(preemptions.items()):
         if key in pause.victims:
-            preemptions[name] = replace(pause, victims=tuple(each for each in pause.victims if each != key))
+            others = tuple(victim for victim in pause.victims if victim != key)
+            preemptions[name] = replace(pause, victims=others)
 
 
 def record_refilled_node(state: State, pod: Pod, node: str) -> None:
@@ -87,8 +109,9 @@ def record_refilled_node(state: State, pod: Pod, node: str) -> None:
     preemptions = state.gpu.setbacks.preemptions
     if not preemptions or not state.schedules or pod.spec.scheduler in state.schedules:
         return
-    for name in {state.entity_name(each) for each in state.pods_nominated_to(node)} & preemptions.keys():
-        others = (each for each in preemptions[name].refilled if each != node)
+    nominees = {state.entity_name(nominated) for nominated in state.pods_nominated_to(node)}
+    for name in nominees & preemptions.keys():
+        others = (refilled for refilled in preemptions[name].refilled if refilled != node)
         preemptions[name] = replace(preemptions[name], refilled=(*others, node))
 
 
@@ -99,9 +122,10 @@ def drop_pause_if_started(state: State, pod: Pod) -> None:
 
 
 def drop_ended_pauses(state: State) -> None:
-    """Drop the backoff records of entities that have left the queue, unless a binding is pending."""
+    """Drop the backoff records of entities that have left the queue."""
     setbacks = state.gpu.setbacks
     for pauses in (setbacks.preemptions, setbacks.holds):
-        for name in [name for name in pauses if name not in state.queue.entities]:
-            if not is_being_bound(state, name):
+        not_queued = [name for name in pauses if name not in state.queue.entities]
+        for name in not_queued:
+            if not is_being_bound(state, name):  # an entity whose binding fails comes back, to the same pause
                 del pauses[name]

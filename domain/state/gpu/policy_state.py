@@ -13,6 +13,7 @@ from ganger.domain.objects import Pod, Vacancies, Vacancy
 from ganger.domain.state.gpu.backlog import Backlog
 
 _CACHES = 12
+"""How many caches `PodsByNode` keeps. Each costs a step whenever a Pod comes to a node or leaves it."""
 
 LONGEST_BACKOFF_US: Final = 300 * SECOND
 """After this time at the latest, a job tries a refusing node again if it cannot do without it."""
@@ -37,10 +38,12 @@ class PodsByNode:
 
         Only the most recently used caches are retained.
         """
-        self._derived[about] = found = self._derived.pop(about, ({}, set()))
+        # Inserting it anew keeps the dict in the order of use, so the first cache is the one to drop.
+        cache_and_changed = self._derived.pop(about, ({}, set()))
+        self._derived[about] = cache_and_changed
         if len(self._derived) > _CACHES:
             del self._derived[next(iter(self._derived))]
-        return found
+        return cache_and_changed
 
     def add(self, node: str, key: str) -> None:
         self._keys.setdefault(node, {})[key] = None
@@ -65,6 +68,7 @@ class HeldNodes(msgspec.Struct, frozen=True, gc=False, array_like=True):
     passed_by: tuple[str, ...] = ()
     """The last entities of higher priority that have started on its nodes since another Pod ended there."""
     FUTILE_AFTER: ClassVar[int] = 3
+    """After so many of them, the hold may pause: it keeps GPUs idle, and brings the gang no nearer."""
 
 
 class GpuPolicyState:
@@ -120,7 +124,7 @@ class GpuPolicyState:
             if isinstance(value, dict):
                 setattr(other, name, value.copy())
         other.setbacks, other.backlog = self.setbacks.copy(), self.backlog.copy()
-        other.replicas = other._residents = None
+        other.replicas = other._residents = None  # they hold mutable sets, and are built again when needed
         return other
 
     def pods_by_node(self, pods: Iterable[Pod]) -> PodsByNode:
@@ -132,7 +136,10 @@ class GpuPolicyState:
     def update_gpu_usage(self, node: str, pod: Pod, count: int, gpus_of: Callable[[Pod], int]) -> None:
         """Update GPU usage and indexes after Pods came to a node (`count` > 0) or one left it (-1)."""
         if self._residents is not None:
-            (self._residents.add if count > 0 else self._residents.remove)(node, pod.key)
+            if count > 0:
+                self._residents.add(node, pod.key)
+            else:
+                self._residents.remove(node, pod.key)
         if count < 0:
             self.terminating.pop(pod.key, None)
         elif pod.deletion is not None:
@@ -152,7 +159,8 @@ class GpuPolicyState:
 
 
 def namespace_of_job(job: str) -> str:
-    return job.split("/")[1]
+    _, namespace, _ = job.split("/", 2)
+    return namespace
 
 
 class NodeRefusal(msgspec.Struct, frozen=True, gc=False, array_like=True):
@@ -264,16 +272,19 @@ class Setbacks(msgspec.Struct, array_like=True):
     def expiry_times(self) -> list[int]:
         """Return the times at which node backoffs and pauses expire. No event marks these times."""
         if not (self.refusals or self.device_errors or self.preemptions or self.holds):
-            return []
-        refusals = [each for of_job in self.refusals.values() for each in of_job]
-        records = refusals, self.device_errors.values(), self.preemptions.values(), self.holds.values()
+            return []  # the usual case, which should cost a decision nothing
+        refusals = [refusal for of_job in self.refusals.values() for refusal in of_job]
         return [
-            *(each.until_us for some in records for each in some),
-            *(each.backoff_end_us for each in refusals),
+            *(refusal.until_us for refusal in refusals),
+            *(errors.until_us for errors in self.device_errors.values()),
+            *(pause.until_us for pause in self.preemptions.values()),
+            *(pause.until_us for pause in self.holds.values()),
+            *(refusal.backoff_end_us for refusal in refusals),
         ]
 
     def copy(self) -> "Setbacks":
         return Setbacks(*map(dict, msgspec.structs.astuple(self)))
 
     def sorted_copy(self) -> "Setbacks":
-        return Setbacks(*(dict(sorted(each.items())) for each in msgspec.structs.astuple(self)))
+        """Return a copy for a snapshot, whose bytes must not depend on the order in which things failed."""
+        return Setbacks(*(dict(sorted(records.items())) for records in msgspec.structs.astuple(self)))

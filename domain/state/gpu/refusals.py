@@ -18,6 +18,7 @@ from ganger.domain.state.gpu.policy_state import LONGEST_BACKOFF_US, NodeRefusal
 from ganger.domain.state.state import State
 
 _MAX_REFUSALS_BLAMED_ON_NODES: Final = 3
+"""If more nodes refuse a job, the cause is likely its own, such as an admission policy for its namespace."""
 _FIRST_SKIP_OF_BINDING_US: Final = 2 * SECOND
 _FIRST_SKIP_OF_KUBELET_US: Final = 60 * SECOND
 """A rejection by the kubelet costs more than a refused binding: it fails the Pod."""
@@ -26,7 +27,7 @@ _RETENTION_US: Final = 3600 * SECOND
 
 
 def nodes_with_refused_binding(refusals: Iterable[NodeRefusal]) -> set[str]:
-    return {each.node for each in refusals if each.reason == ev.BINDING_REFUSED}
+    return {refusal.node for refusal in refusals if refusal.reason == ev.BINDING_REFUSED}
 
 
 def is_refused_on_several_nodes(refusals: Iterable[NodeRefusal]) -> bool:
@@ -44,20 +45,22 @@ def apply_node_refused(state: State, refused: ev.NodeRefused, position: int, at:
     _drop_refusals_of_ended_jobs(state, at)
     before = setbacks.refusals.get(job, ())
     # 1. The job remembers the node. The Pods of one attempt count as one refusal.
-    last = next((each for each in before if each.node == refused.node), None)
-    if last is None or _was_placed_after(pod, last, at):
-        others = [each for each in before if each is not last]
+    last = next((refusal for refusal in before if refusal.node == refused.node), None)
+    if last is None or _was_placed_after(pod, last, if_unknown=at):
+        others = [refusal for refusal in before if refusal is not last]
         setbacks.refusals[job] = (*others, _build_refusal(state, job, last, refused, at))
     # 2. If the Pod is pending again, its next attempt follows.
     if (entity := state.entity_of(pod)) is not None:
+        # A preemptor whose first nodes refuse it may choose other victims at once. That holds only for its
+        # first refusal, and only before its first pause: else a refusing node would end the pauses.
         pause = setbacks.preemptions.get(entity.name)
-        if pause and not pause.times and not before:  # if its first nodes refuse it, it chooses other victims
+        if pause is not None and not pause.times and not before:
             del setbacks.preemptions[entity.name]
         if not was_binding_refused(pod):  # the dry run of a preemptor counts as a failed binding
             message = binding_refused_text(pod.key, refused.node, refused.message)
             set_failed_binding_condition(state, pod, message, position, at)
         _requeue_with_backoff(state, entity, setbacks.refusals[job], position, at)
-    # 3. Device errors count against the node itself.
+    # 3. Device errors count against the node itself. A Pod that requests no devices says nothing about them.
     if refused.reason == node_closures.DEVICE_ERROR and pod.spec.extended and refused.node in state.nodes:
         node_closures.record_device_error(state, refused.node, job, at)
     state.queue.record_change(ChangeKind.FREED, position)  # capacity that was kept on that node moves
@@ -71,12 +74,18 @@ def _requeue_with_backoff(
     Only the last node's refusals count, unless so many nodes have refused that the job itself is at fault.
     """
     is_at_fault = len(refusals) > _MAX_REFUSALS_BLAMED_ON_NODES
-    if entity.verdict is LastOutcome.ERROR and not is_at_fault:  # the failed binding has reset its wait
-        newest = max(state.pending_pods_of(entity), key=lambda pod: pod.created_us)
-        entity.timestamp = min(entity.timestamp, newest.created_us - carried_over_wait(state, entity, newest))
-    times = sum(each.times for each in refusals) if is_at_fault else refusals[-1].times
+    if is_at_fault:
+        times = sum(refusal.times for refusal in refusals)
+    else:
+        times = refusals[-1].times
+        # A failed binding has reset its wait. But a faulty node must not send a job to the end of the queue.
+        if entity.verdict is LastOutcome.ERROR:
+            newest = max(state.pending_pods_of(entity), key=lambda pod: pod.created_us)
+            waiting_since = newest.created_us - carried_over_wait(state, entity, newest)
+            entity.timestamp = min(entity.timestamp, waiting_since)
     entity.verdict, entity.changed = LastOutcome.ERROR, position
-    backoff = min(max(times - 1, 0 if entity.is_short else 1) * SECOND, LONGEST_BACKOFF_US)
+    least_seconds = 0 if entity.is_short else 1  # a short gang retries before another takes its capacity
+    backoff = min(max(times - 1, least_seconds) * SECOND, LONGEST_BACKOFF_US)
     entity.due_us = max(entity.due_us, at + backoff)
     state.queue.put(entity)
 
@@ -89,67 +98,99 @@ def _build_refusal(
     The skip lasts as long as the node has been refusing so far. Refusals of other jobs in the namespace count
     too if the reason is the same, so that not every queued job has to fail there first.
     """
-    namespace, root = namespace_of_job(job), state.group_of(job)
-    of_jobs = (
-        some for name, some in state.gpu.setbacks.refusals.items() if namespace_of_job(name) == namespace
-    )
-    skips = (one for some in of_jobs for one in some if at < one.until_us and one.reason == refused.reason)
-    earlier = [each.since_us for each in (last, *skips) if each is not None and each.node == refused.node]
-    since = min(earlier, default=at)
-    first = _FIRST_SKIP_OF_BINDING_US if refused.reason == ev.BINDING_REFUSED else _FIRST_SKIP_OF_KUBELET_US
+    earlier = _skips_in_namespace(state, namespace_of_job(job), refused, at)
+    if last is not None:
+        earlier.append(last)
+    if earlier:
+        since = min(refusal.since_us for refusal in earlier)
+        is_binding = refused.reason == ev.BINDING_REFUSED
+        shortest_skip = _FIRST_SKIP_OF_BINDING_US if is_binding else _FIRST_SKIP_OF_KUBELET_US
+        skip = max(shortest_skip, at - since)  # so the time doubles with each refusal
+    else:
+        since, skip = at, 0  # the node may be sound, so after one refusal it is only tried last
+    root = state.group_of(job)
     return NodeRefusal(
         refused.node,
         refused.pod,
         refused.reason,
         times=1 if last is None else last.times + 1,
         at_us=at,
-        until_us=at + (max(first, at - since) if earlier else 0),
+        until_us=at + skip,
         since_us=since,
         was_late=root is not None and root.min_count > 1 and state.has_bound_pods(root),
         message=refused.message,
     )
 
 
-def _was_placed_after(pod: Pod, refusal: NodeRefusal, at: int) -> bool:
-    placed = at if pod.node is None or pod.condition is None else pod.condition.since
-    return placed > refusal.at_us
+def _skips_in_namespace(state: State, namespace: str, refused: ev.NodeRefused, at: int) -> list[NodeRefusal]:
+    """Return the refusals for which jobs of `namespace` still skip the same node, for the same reason."""
+    return [
+        refusal
+        for job, of_job in state.gpu.setbacks.refusals.items()
+        if namespace_of_job(job) == namespace
+        for refusal in of_job
+        if refusal.node == refused.node and refusal.reason == refused.reason and at < refusal.until_us
+    ]
+
+
+def _was_placed_after(pod: Pod, refusal: NodeRefusal, *, if_unknown: int) -> bool:
+    """Whether `pod` got its node after `refusal`. `if_unknown` stands in if no condition tells that time."""
+    if pod.node is None or pod.condition is None:
+        return if_unknown > refusal.at_us
+    return pod.condition.since > refusal.at_us
 
 
 def _drop_refusals_of_ended_jobs(state: State, at: int) -> None:
     refusals = state.gpu.setbacks.refusals
-    if old := {job for job, found in refusals.items() if found[-1].at_us + _RETENTION_US < at}:
-        for job in old - {job_subject_of(state, pod) for pod in state.pods.values() if not pod.terminal}:
+    old = {job for job, of_job in refusals.items() if of_job[-1].at_us + _RETENTION_US < at}
+    if old:  # only then is it worth a look at all Pods
+        with_pods = {job_subject_of(state, pod) for pod in state.pods.values() if not pod.terminal}
+        for job in old - with_pods:
             del refusals[job]
 
 
 def drop_outdated_refusals(state: State, pod: Pod, *, is_admitted: bool) -> None:
     """Forget that a node refused a job once it admits the job's Pod, or the refused Pod is deleted.
 
-    A deletion clears only refused bindings, not rejections by the kubelet.
+    A deletion clears only refused bindings. A Pod that the kubelet has rejected is replaced, and its
+    replacement must still avoid the node.
     """
-    if refusals := state.gpu.setbacks.refusals.get(job := job_subject_of(state, pod)):
-        left = (
-            each
-            for each in refusals
-            if not (is_admitted and each.node == pod.node and _was_placed_after(pod, each, 0))
-            and (pod.key in state.pods or (each.pod, each.reason) != (pod.key, ev.BINDING_REFUSED))
-        )
-        _store_refusals(state, job, tuple(left))
+    job = job_subject_of(state, pod)
+    refusals = state.gpu.setbacks.refusals.get(job)
+    if not refusals:
+        return
+    is_deleted = pod.key not in state.pods
+    left = []
+    for refusal in refusals:
+        # A Pod that was placed before the refusal does not show that the node works again.
+        if is_admitted and refusal.node == pod.node and _was_placed_after(pod, refusal, if_unknown=0):
+            continue
+        if is_deleted and refusal.pod == pod.key and refusal.reason == ev.BINDING_REFUSED:
+            continue
+        left.append(refusal)
+    _store_refusals(state, job, tuple(left))
 
 
 def stop_skipping_node(state: State, node: str, position: int, at: int, *, forgets: bool) -> None:
     """Let jobs retry a node that may have been repaired. With `forgets`, erase its refusals too."""
-    refusals = state.gpu.setbacks.refusals
-    jobs = dict.fromkeys(job for job, found in refusals.items() if any(each.node == node for each in found))
-    for job in jobs:
-        left = (
-            replace(each, until_us=min(each.until_us, at)) if each.node == node else each
-            for each in refusals[job]
-            if not (forgets and each.node == node)
-        )
+    refused_jobs = {
+        job: of_job
+        for job, of_job in state.gpu.setbacks.refusals.items()
+        if any(refusal.node == node for refusal in of_job)
+    }
+    for job, of_job in refused_jobs.items():
+        left = []
+        for refusal in of_job:
+            if refusal.node != node:
+                left.append(refusal)
+            elif not forgets:
+                left.append(replace(refusal, until_us=min(refusal.until_us, at)))
         _store_refusals(state, job, tuple(left))
-    for entity in list(state.queue.entities.values()) if jobs and forgets else ():
-        if job_subject_of_entity(state, entity) in jobs:
+    if not (refused_jobs and forgets):
+        return
+    # The refusals have lengthened the backoff of these jobs, so that ends with them.
+    for entity in list(state.queue.entities.values()):
+        if job_subject_of_entity(state, entity) in refused_jobs:
             entity.due_us, entity.changed = min(entity.due_us, at), position
             state.queue.put(entity)
 

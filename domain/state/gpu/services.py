@@ -29,15 +29,19 @@ def index_replica(state: State, key: str, former_service: str | None) -> None:
     """Bring `State.gpu.replicas` up to date with the Pod `key`, which may be gone."""
     index, pod = state.gpu.replicas, state.pods.get(key)
     if index is None:
-        return
+        return  # it is built from all Pods once a service has lost one
     if former_service is not None and former_service in index:
-        for keys in index[former_service]:
-            keys.discard(key)
-        if not any(index[former_service]):
+        bound, pending = index[former_service]
+        bound.discard(key)
+        pending.discard(key)
+        if not bound and not pending:
             del index[former_service]
     if pod is not None and pod.service is not None and pod.deletion is None and not pod.terminal:
         bound, pending = index.setdefault(pod.service, (set(), set()))
-        (pending if pod.node is None else bound).add(key)
+        if pod.node is None:
+            pending.add(key)
+        else:
+            bound.add(key)
 
 
 def add_replica_vacancy(state: State, service: str, vacancy: Vacancy, at: int) -> None:
@@ -47,23 +51,31 @@ def add_replica_vacancy(state: State, service: str, vacancy: Vacancy, at: int) -
 def fill_replica_vacancy(state: State, service: str, pod: Pod, at: int) -> None:
     """Count a newly placed Pod as the replacement of a replica lost on the same node, if any."""
     lost = list(state.gpu.lost_replicas.get(service, ()))
-    if filled := next((each for each in lost if each.node == pod.node), None):
+    if filled := next((vacancy for vacancy in lost if vacancy.node == pod.node), None):
         lost.remove(filled)
     _store_lost_replicas(state, service, lost, at)
 
 
 def refresh_service_vacancies(state: State, changed: ev.ObjectObserved | ev.ObjectGone, at: int) -> None:
     if changed.kind in _KINDS:
-        service = f"{changed.kind.partition('.')[0]}/{changed.key}"
+        bare_kind, _, _ = changed.kind.partition(".")
+        service = f"{bare_kind}/{changed.key}"
         _store_lost_replicas(state, service, list(state.gpu.lost_replicas.get(service, ())), at)
 
 
 def _store_lost_replicas(state: State, service: str, lost: list[Vacancy], at: int) -> None:
     """Store a service's lost replicas, except those that have expired or need no replacement."""
     state.gpu.lost_replicas.pop(service, None)
-    keep_us = state.policy and state.policy.hold_for_lost_member_us
-    recent = [each for each in lost if keep_us and at < (each.since_us or 0) + keep_us]
-    if recent:
-        bound: dict[str | None, int] = {service: len(bound_and_pending_replicas(state, service)[0])}
-        if wanted := still_wanted_vacancies(state.read_objects, recent, bound, if_unknown=False):
-            state.gpu.lost_replicas[service] = tuple(wanted)
+    if not lost or state.policy is None or not (keep_us := state.policy.hold_for_lost_member_us):
+        return
+    recent = []
+    for vacancy in lost:
+        assert vacancy.since_us is not None  # a replica is lost only once it has left its node
+        if at < vacancy.since_us + keep_us:
+            recent.append(vacancy)
+    if not recent:
+        return
+    bound, _ = bound_and_pending_replicas(state, service)
+    # If the service cannot be read, the Pod may have gone in a scale-down. Then nothing is kept.
+    if wanted := still_wanted_vacancies(state.read_objects, recent, {service: len(bound)}, if_unknown=False):
+        state.gpu.lost_replicas[service] = tuple(wanted)

@@ -18,9 +18,8 @@ def new_stuck_events(state: State, now: int) -> list[PodStuck]:
     """Return a PodStuck event for each Pod that has been terminating too long and has none yet."""
     if not state.gpu.terminating:
         return []
-    due = sorted(
-        (pod for pod, at in _pods_with_stuck_deadline(state) if at <= now), key=lambda pod: pod.arrival
-    )
+    due = [pod for pod, at in _pods_with_stuck_deadline(state) if at <= now]
+    due.sort(key=lambda pod: pod.arrival)  # `terminating` has no fixed order, but the events need one
     return [
         PodStuck(
             group=pod.group,
@@ -37,18 +36,22 @@ def next_stuck_time(state: State) -> int | None:
     """Return when the next terminating Pod will be stuck unless it stops. The time can be in the past."""
     if not state.gpu.terminating:
         return None
+    # A huge grace period can end after the last time that a log can have.
     return min((at for _, at in _pods_with_stuck_deadline(state) if at <= LATEST), default=None)
 
 
 def _pods_with_stuck_deadline(state: State) -> Iterator[tuple[Pod, int]]:
-    part = state.gpu
-    if part.policy is None or (after := part.policy.stuck_after_us) is None:
+    gpu = state.gpu
+    if gpu.policy is None or (stuck_after_us := gpu.policy.stuck_after_us) is None:
         return
-    for key in part.terminating:
+    for key in gpu.terminating:
         pod = state.pods[key]
-        if key not in part.setbacks.stuck and pod.deletion and is_being_deleted(state, pod):
-            timeout = 0 if is_node_unreachable(state, str(pod.node)) else pod.deletion.grace * SECOND + after
-            yield pod, pod.deletion.at + timeout
+        if key in gpu.setbacks.stuck or pod.deletion is None or not is_being_deleted(state, pod):
+            continue
+        if is_node_unreachable(state, str(pod.node)):
+            yield pod, pod.deletion.at  # no kubelet can confirm its end, so waiting is of no use
+        else:
+            yield pod, pod.deletion.at + pod.deletion.grace * SECOND + stuck_after_us
 
 
 def is_being_deleted(state: State, pod: Pod) -> bool:
@@ -57,7 +60,9 @@ def is_being_deleted(state: State, pod: Pod) -> bool:
 
 
 def is_node_unreachable(state: State, node: str) -> bool:
-    return node in state.nodes and any(each.key == UNREACHABLE_KEY for each in state.nodes.facts(node).taints)
+    if node not in state.nodes:
+        return False
+    return any(taint.key == UNREACHABLE_KEY for taint in state.nodes.facts(node).taints)
 
 
 def apply_pod_stuck(state: State, stuck: PodStuck, position: int, at: int) -> None:
@@ -70,11 +75,11 @@ def apply_pod_stuck(state: State, stuck: PodStuck, position: int, at: int) -> No
     setbacks.stuck[pod.key] = at
     state.gpu.mark_node_changed(str(pod.node))
     state.queue.record_and_wake(ChangeKind.FREED, position)
-    for waiting in sorted(state.pods_nominated_to(pod.node), key=lambda each: each.key):
+    for waiting in sorted(state.pods_nominated_to(pod.node), key=lambda nominated: nominated.key):
         if (entity := state.entity_of(waiting)) is not None:
             entity.changed, entity.due_us = position, at
             state.queue.put(entity)
-            setbacks.preemptions.pop(entity.name, None)
+            setbacks.preemptions.pop(entity.name, None)  # or its victims so far would make it pause
 
 
 def unmark_stopped_pods(state: State) -> None:

@@ -21,6 +21,7 @@ from ganger.domain.state.gpu import services
 from ganger.domain.state.gpu.job_records import (
     is_being_bound,
     is_preemption_victim,
+    is_scheduled_by_ganger,
     job_controller_backoff_us,
     return_window_end,
 )
@@ -41,34 +42,35 @@ def reduce_with_vacancies(
     reduce: Callable[[State, Any, int, int], None], state: State, payload: ev.Payload, position: int, at: int
 ) -> None:
     """Apply an event with the given reducer, and track which Pods its gang or service now lacks."""
-    key = getattr(payload, POD_KEY_FIELDS[type(payload)]) if type(payload) in POD_KEY_FIELDS else ""
+    key, service, was = "", None, None
+    if type(payload) in POD_KEY_FIELDS:
+        key = getattr(payload, POD_KEY_FIELDS[type(payload)])
     before = state.pods.get(key)
-    service, was = (
-        (before.service, _as_bound_member(state, before)) if before and before.service else (None, None)
-    )
+    if before is not None and before.service:
+        service, was = before.service, _as_bound_member(state, before)
     _reduce_with_gang_vacancies(reduce, state, payload, position, at)
     pod = state.pods.get(key)
     if service is not None or (pod is not None and pod.service is not None):
         services.index_replica(state, key, service)
         now = _as_bound_member(state, pod)
-        # A replica has left its node. That makes a vacancy, unless another scheduler places the replica,
-        # it was preempted, or its binding has failed.
-        if service and was and not now:
-            is_ours = was.pod.spec.scheduler in (state.schedules or state.config.scheduler_names)
-            if (
-                is_ours
-                and not is_preemption_victim(pod or was.pod)
-                and not isinstance(payload, ev.BindingFailed)
-            ):
-                services.add_replica_vacancy(
-                    state, service, build_vacancy(state, was.pod, was.shape, was.node, at), at
-                )
-        elif now and not was:
+        if was is None and now is not None:
             services.fill_replica_vacancy(state, str(now.pod.service), now.pod, at)
+        elif service and was is not None and now is None and _leaves_vacancy(state, was, pod, payload):
+            vacancy = build_vacancy(state, was.pod, was.shape, was.node, at)
+            services.add_replica_vacancy(state, service, vacancy, at)
     elif isinstance(payload, ev.ObjectObserved | ev.ObjectGone):
         services.refresh_service_vacancies(state, payload, at)
         if isinstance(payload, ev.ObjectGone):  # a later job of the same name has lost nothing
             _drop_expired_vacancies(state, at)
+
+
+def _leaves_vacancy(state: State, was: _BoundMember, pod: Pod | None, payload: ev.Payload) -> bool:
+    """Whether capacity is kept for a replica that has left its node. `pod` is None if it is gone."""
+    if isinstance(payload, ev.BindingFailed):
+        return False  # the Pod is not lost, but pending again
+    if is_preemption_victim(was.pod if pod is None else pod):
+        return False  # its capacity is meant for the preemptor
+    return is_scheduled_by_ganger(state, was.pod)
 
 
 def _reduce_with_gang_vacancies(
@@ -79,10 +81,8 @@ def _reduce_with_gang_vacancies(
     if not group:
         reduce(state, payload, position, at)
         if isinstance(payload, _GROUP_EVENTS):
-            for name in (
-                *state.gpu.vacancies,
-                state.forest.root_entity_name(payload.key, ev.kind_of(payload)),
-            ):
+            root_name = state.forest.root_entity_name(payload.key, ev.kind_of(payload))
+            for name in (*state.gpu.vacancies, root_name):  # it can also move a group into another tree
                 _store_vacancies(state, name, at)
         return
     # 2. Apply the event, and look at the member before and after it.
@@ -100,22 +100,27 @@ def _reduce_with_gang_vacancies(
         vacancies = _vacancies_after_failed_binding(state, name, vacancies, was, at)
     elif now is None or isinstance(payload, ev.PodStuck):
         assert was is not None
-        vacancies = _vacancies_after_leaving(state, vacancies, group, pod or was.pod, was, at)
+        last_seen = was.pod if pod is None else pod
+        vacancies = _vacancies_after_leaving(state, vacancies, group, last_seen, was, at)
     elif was is None:
-        if isinstance(payload, ev.PodAssumed):
-            vacancies = replace(vacancies, before_binding=vacancies.before_binding or vacancies.expected)
+        # Only the first assumed member saves the vacancies: the later ones see some of them filled.
+        if isinstance(payload, ev.PodAssumed) and not vacancies.before_binding:
+            vacancies = replace(vacancies, before_binding=vacancies.expected)
         vacancies = _vacancies_after_joining(state, vacancies, group, now, at)
     elif now.is_leaving and not was.is_leaving:  # its successor can be bound before it has ended
         vacancy = build_vacancy(state, now.pod, now.shape, now.node, None)
         if vacancy.is_preempted and not will_replace_lost_pod(state.read_objects, vacancy):
-            return
+            return  # a victim's capacity is for the preemptor, unless the gang is known to return
         vacancies = replace(vacancies, expected=(*vacancies.expected, vacancy))
     elif was.is_leaving and not now.is_leaving:  # its eviction was called off
-        vacancies = replace(vacancies, expected=tuple(each for each in vacancies.expected if each.pod != key))
-    elif isinstance(payload, ev.BindingCompleted | ev.PodPlaced):
+        others = tuple(vacancy for vacancy in vacancies.expected if vacancy.pod != key)
+        vacancies = replace(vacancies, expected=others)
+    elif isinstance(payload, ev.BindingCompleted | ev.PodPlaced):  # not all bindings can fail any more
         vacancies = replace(vacancies, before_binding=())
     else:
         return
+    # 4. Store the result. No event marks when the entry of a gang without Pods expires. So that such entries
+    # do not pile up, they are swept whenever a group loses its last Pod.
     if now is None and not state.members_of(group).bound:
         _drop_expired_vacancies(state, at)
     _store_vacancies(state, name, at, vacancies, is_certain=not isinstance(payload, ev.PodAssumed))
@@ -127,12 +132,16 @@ def _group_and_pod_keys(state: State, payload: ev.Payload) -> tuple[str | None, 
         case ev.PodAdded():
             return payload.group, payload.key
         case ev.PodUpdated() | ev.PodDeleted():
-            return payload.group or _group_of_terminating_pod(state, payload.key), payload.key
+            if payload.group:
+                return payload.group, payload.key
+            return _group_of_terminating_pod(state, payload.key), payload.key
         case ev.PodStuck():
-            return payload.group or _group_of_terminating_pod(state, payload.pod), payload.pod
+            if payload.group:
+                return payload.group, payload.pod
+            return _group_of_terminating_pod(state, payload.pod), payload.pod
         case ev.PodBound() | ev.PodAssumed() | ev.PodPlaced() | ev.BindingFailed():
             return payload.group, payload.pod
-        case ev.PodEvicted(released=False):
+        case ev.PodEvicted(released=False):  # a released gang is to give up its nodes, so nothing is kept
             return payload.group, payload.pod
         case _:
             return None, ""
@@ -140,7 +149,8 @@ def _group_and_pod_keys(state: State, payload: ev.Payload) -> tuple[str | None, 
 
 def _drop_expired_vacancies(state: State, at: int) -> None:
     """For gangs with no Pod on a node, forget the lost members whose replacement is no longer expected."""
-    for name in [name for name, found in state.gpu.vacancies.items() if found.expected]:
+    expecting = [name for name, vacancies in state.gpu.vacancies.items() if vacancies.expected]
+    for name in expecting:
         if (root := state.group_of(name)) is None or not state.has_bound_pods(root):
             _store_vacancies(state, name, at)
 
@@ -152,17 +162,13 @@ def refresh_all_vacancies(state: State, at: int) -> None:
         state.gpu.vacancies.clear()
         state.gpu.lost_replicas.clear()
         return
-    succeeded = state.member_counts().succeeded
-    for name in sorted(
-        {state.forest.root_entity_name(group) for group in state.members} - state.gpu.vacancies.keys()
-    ):
-        leaves = state.leaf_group_keys(*name.split("/", 1))
-        _store_vacancies(
-            state,
-            name,
-            at,
-            Vacancies(succeeded=_sorted_positive_counts(Counter({leaf: succeeded(leaf) for leaf in leaves}))),
-        )
+    # Of a gang's past, the State shows only the members that have succeeded. They count toward its minimum.
+    count_succeeded = state.member_counts().succeeded
+    roots = {state.forest.root_entity_name(group) for group in state.members}
+    for name in sorted(roots - state.gpu.vacancies.keys()):
+        kind, key = name.split("/", 1)
+        succeeded = Counter({leaf: count_succeeded(leaf) for leaf in state.leaf_group_keys(kind, key)})
+        _store_vacancies(state, name, at, Vacancies(succeeded=_sorted_positive_counts(succeeded)))
 
 
 _NO_VACANCIES = Vacancies()
@@ -188,8 +194,11 @@ def _group_of_terminating_pod(state: State, key: str) -> str:
     pod = state.pods.get(key)
     if pod is None or pod.deletion is None:
         return ""
-    expected = (each for found in state.gpu.vacancies.values() for each in found.expected)
-    return next((each.group for each in expected if each.pod == key and each.since_us is None), "")
+    for vacancies in state.gpu.vacancies.values():
+        for vacancy in vacancies.expected:
+            if vacancy.pod == key and vacancy.since_us is None:
+                return vacancy.group
+    return ""
 
 
 def _as_bound_member(state: State, pod: Pod | None) -> _BoundMember | None:
@@ -203,11 +212,17 @@ def build_vacancy(state: State, member: Pod, shape: PodShape, node: str, since: 
 
     A Job that an operator owns is not recorded as the controller, since the operator recreates that Job.
     """
-    shape, owner = _without_inter_pod_rules(shape), operator_job_of(state.read_objects, member)
-    controller = member.service if owner else controller_of(member)
-    group, priority = member.group or "", member.spec.priority
+    owner = operator_job_of(state.read_objects, member)
     return Vacancy(
-        group, member.key, node, shape, since, controller, priority, is_preemption_victim(member), owner
+        group="" if member.group is None else member.group,
+        pod=member.key,
+        node=node,
+        shape=_without_inter_pod_rules(shape),
+        since_us=since,
+        controller=member.service if owner else controller_of(member),
+        priority=member.spec.priority,
+        is_preempted=is_preemption_victim(member),
+        owner=owner,
     )
 
 
@@ -222,13 +237,15 @@ def _vacancies_after_failed_binding(
     root = state.group_of(name)
     if root is None or not state.has_bound_pods(root):
         return Vacancies(vacancies.before_binding)
-    if state.has_minimum(root) and not is_being_bound(state, name):  # it was a spare member
-        return replace(vacancies, expected=vacancies.before_binding or vacancies.expected, before_binding=())
+    if state.has_minimum(root) and not is_being_bound(state, name):
+        # It was a spare member, which the gang can do without. So its refusal keeps no capacity.
+        if vacancies.before_binding:
+            return replace(vacancies, expected=vacancies.before_binding, before_binding=())
+        return vacancies
     # A repeated refusal keeps the capacity no longer than the first.
     since = at if vacancies.short_us is None else vacancies.short_us
-    return replace(
-        vacancies, expected=(*vacancies.expected, build_vacancy(state, was.pod, was.shape, was.node, since))
-    )
+    vacancy = build_vacancy(state, was.pod, was.shape, was.node, since)
+    return replace(vacancies, expected=(*vacancies.expected, vacancy))
 
 
 def _vacancies_after_leaving(
@@ -236,19 +253,23 @@ def _vacancies_after_leaving(
 ) -> Vacancies:
     """Return a gang's missing members, updated for a Pod that has ended, is deleted or is stuck."""
     if was.is_leaving:  # any vacancy for it was recorded when its deletion began, and gets its time now
-        of_pod = [each for each in before.expected if each.pod == pod.key and each.since_us is None]
-        # The gang goes on without it.
-        if of_pod and of_pod[0].is_preempted and _has_running_member(state, group):
-            return replace(before, expected=tuple(each for each in before.expected if each not in of_pod))
-        expected = (
-            replace(each, since_us=at, is_preempted=is_preemption_victim(pod)) if each in of_pod else each
-            for each in before.expected
-        )
+        own = [vacancy for vacancy in before.expected if vacancy.pod == pod.key and vacancy.since_us is None]
+        # Only a gang that is evicted entirely returns to its nodes. If members still run, it goes on without.
+        if own and own[0].is_preempted and _has_running_member(state, group):
+            return replace(
+                before, expected=tuple(vacancy for vacancy in before.expected if vacancy not in own)
+            )
+        expected = []
+        for vacancy in before.expected:
+            if vacancy in own:  # the condition of a victim can come after its deletion, so it is read again
+                expected.append(replace(vacancy, since_us=at, is_preempted=is_preemption_victim(pod)))
+            else:
+                expected.append(vacancy)
         return replace(before, expected=tuple(expected))
-    if pod.phase == "Succeeded":
-        return replace(
-            before, succeeded=_sorted_positive_counts(Counter(dict(before.succeeded)) + Counter([group]))
-        )
+    if pod.phase == "Succeeded":  # it has done its part: it needs no successor, and leaves the gang not short
+        succeeded = Counter(dict(before.succeeded))
+        succeeded[group] += 1
+        return replace(before, succeeded=_sorted_positive_counts(succeeded))
     return replace(before, expected=(*before.expected, build_vacancy(state, pod, was.shape, was.node, at)))
 
 
@@ -264,27 +285,32 @@ def _vacancies_after_joining(
     pod, expected = member.pod, list(before.expected)
     # 1. A leader and its followers replace lost members, first those in the leader's topology domain.
     if followers := follower_vacancies(state, pod, member.node, at):
-        lost = [each for each in expected if each.group == group and each.node is not None]
-        lost.sort(key=lambda each: not _is_in_domain_of(state, followers[0], each.node))
-        for each in lost[: 1 + len(followers)]:  # the leader's Job or group begins anew
-            expected.remove(each)
+        lost = [vacancy for vacancy in expected if vacancy.group == group and vacancy.node is not None]
+        lost.sort(key=lambda vacancy: not _is_in_domain_of(state, followers[0], vacancy.node))
+        for vacancy in lost[: 1 + len(followers)]:  # the leader's Job or group begins anew
+            expected.remove(vacancy)
         return replace(before, expected=(*expected, *followers))
-    # 2. Any other member fills a vacancy of its group. It prefers equal requests, and then its own node.
-    fillable = [each for each in reversed(expected) if each.group == group]
+    # 2. Any other member fills a vacancy of its group. No object tells which Pod it replaces, so it takes
+    # the likeliest: one with equal requests, then one on its own node, then the latest.
     fillable = [
-        each for each in fillable if each.node is not None or _is_in_domain_of(state, each, member.node)
+        vacancy
+        for vacancy in reversed(expected)
+        if vacancy.group == group
+        # A vacancy without a node is for a follower, which must be in its own leader's domain.
+        and (vacancy.node is not None or _is_in_domain_of(state, vacancy, member.node))
     ]
     if fillable:
         requests = member.shape.requests
-        expected.remove(
-            min(fillable, key=lambda each: (each.shape.requests != requests, each.node != member.node))
+        filled = min(
+            fillable, key=lambda vacancy: (vacancy.shape.requests != requests, vacancy.node != member.node)
         )
+        expected.remove(filled)
         return replace(before, expected=tuple(expected))
-    # 3. Without a vacancy, it takes the place of a member that has succeeded.
+    # 3. Without a vacancy, it takes the place of a member that has succeeded, which must not count twice.
     if before.succeeded:
-        return replace(
-            before, succeeded=_sorted_positive_counts(Counter(dict(before.succeeded)) - Counter([group]))
-        )
+        succeeded = Counter(dict(before.succeeded))
+        succeeded[group] -= 1
+        return replace(before, succeeded=_sorted_positive_counts(succeeded))
     return before
 
 
@@ -299,19 +325,23 @@ def follower_vacancies(state: State, pod: Pod, node: str, at: int) -> list[Vacan
 
     The placeholders are restricted to the topology domain of the leader's node.
     """
-    own = state.groups.get(group := pod.group or "")
-    followers = None if own is None else own.followers_of(pod)
+    group = None if pod.group is None else state.groups.get(pod.group)
+    if group is None:
+        return []
+    followers = group.followers_of(pod)
     if followers is None or node not in state.nodes:
         return []
-    shape = _without_inter_pod_rules((followers.spec or pod.spec).shape)
-    if (domain := state.nodes.facts(node).labels.get(followers.topology_key or "")) is not None:
-        selector = {**dict(shape.node_selector), str(followers.topology_key): domain}
+    spec = pod.spec if followers.spec is None else followers.spec
+    shape = _without_inter_pod_rules(spec.shape)
+    labels = state.nodes.facts(node).labels
+    if followers.topology_key is not None and followers.topology_key in labels:
+        selector = {**dict(shape.node_selector), followers.topology_key: labels[followers.topology_key]}
         shape = replace(shape, node_selector=tuple(sorted(selector.items())))
-    return [Vacancy(group, pod.key, None, shape, at)] * followers.count
+    return [Vacancy(group.key, pod.key, None, shape, at)] * followers.count
 
 
 def _sorted_positive_counts(counts: Counter[str]) -> tuple[tuple[str, int], ...]:
-    return tuple(sorted((+counts).items()))
+    return tuple(sorted((group, count) for group, count in counts.items() if count > 0))
 
 
 def _store_vacancies(
@@ -324,30 +354,37 @@ def _store_vacancies(
     """
     before, root = state.gpu.vacancies.pop(name, _NO_VACANCIES), state.group_of(name)
     if root is not None and (root.parent is not None or root.policy != "gang"):
-        return
-    updated = before if updated is None else updated
+        return  # only the root of a gang has a minimum that it can lack
+    if updated is None:
+        updated = before
     if root is None or not state.has_bound_pods(root):
-        updated = Vacancies(
-            tuple(each for each in updated.expected if _is_replacement_expected(state, name, each, at))
-        )
+        # Without Pods on nodes it blocks nobody, so it is not short. All that counts is whether it returns.
+        expected = (lost for lost in updated.expected if _is_replacement_expected(state, name, lost, at))
+        updated = Vacancies(tuple(expected))
     elif is_certain:
         working, succeeded = state.member_counts().working, dict(updated.succeeded)
-        is_short = not state.forest.tree(root).has_minimum(
-            lambda leaf: working(leaf) + succeeded.get(leaf, 0)
-        )
-        since = at if updated.short_us is None else updated.short_us
-        updated = replace(updated, short_us=since if is_short else None)
+        if state.forest.tree(root).has_minimum(lambda leaf: working(leaf) + succeeded.get(leaf, 0)):
+            updated = replace(updated, short_us=None)
+        elif updated.short_us is None:
+            updated = replace(updated, short_us=at)
     if updated != _NO_VACANCIES:
         state.gpu.vacancies[name] = updated
 
 
 def _is_replacement_expected(state: State, name: str, lost: Vacancy, at: int) -> bool:
     """Whether a gang that has no Pods on nodes still expects a replacement for this lost member."""
-    keep_us, record = state.policy and state.policy.hold_for_lost_member_us, state.gpu.jobs.get(name)
-    if not keep_us or lost.node is None or not will_replace_lost_pod(state.read_objects, lost):
+    keep_us = None if state.policy is None else state.policy.hold_for_lost_member_us
+    if not keep_us:
         return False
+    if lost.node is None:
+        return False  # a follower comes only while its leader has a node
+    if not will_replace_lost_pod(state.read_objects, lost):
+        return False  # no running member shows that the job goes on, so its owner must
     if lost.since_us is None:
-        return lost.pod in state.gpu.terminating
+        return lost.pod in state.gpu.terminating  # the time does not run before the Pod has ended
+    record = state.gpu.jobs.get(name)
     if record is not None and (end := return_window_end(record)) is not None and lost.since_us < end:
+        # A loss at the very end of the hour still gets the controller's backoff, and `keep_us` after it.
         return at < end + job_controller_backoff_us(record) + keep_us
+    # The gang does not return, so a victim's capacity stays with the preemptor.
     return not lost.is_preempted and at < lost.since_us + keep_us

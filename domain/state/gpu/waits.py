@@ -29,12 +29,16 @@ _MAX_GPUS = 2**64 - 1
 def set_gate_and_order(state: State, entity: Entity, gate: QueueGate | None, gpus: int, at: int) -> None:
     """Set the gate of `entity`, and the fields by which the policy orders it: its GPUs and its wait."""
     policy = state.gpu.policy
-    if policy is not None and entity.gate is not None and gate is None:
-        entity.timestamp = at  # its wait counts from the removal of its last gate
-    if policy is not None and entity.gate is None and gate is not None:
-        note_new_gate(state, entity, at)
+    if policy is not None:
+        if entity.gate is not None and gate is None:
+            entity.timestamp = at  # a gated job could not have started, so that time earns it no hold
+        elif entity.gate is None and gate is not None:
+            note_new_gate(state, entity, at)
     entity.gate = gate
-    entity.gpus = min(gpus, _MAX_GPUS) if policy is not None and policy.order != OLDEST else 0
+    if policy is None or policy.order == OLDEST:
+        entity.gpus = 0  # the sort key always has this field, and equal values leave the order to the age
+    else:
+        entity.gpus = min(gpus, _MAX_GPUS)
     entity.is_first_in_namespace = goes_first_in_namespace(state, entity)
 
 
@@ -47,11 +51,9 @@ def backdate_wait_start(state: State, entity: Entity, root: Group | None, newest
     entity.admitted_us = None
     if state.policy is None or entity.gate is not None:
         return
-    if (
-        state.gpu.jobs
-        and not (wait and wait.admitted)
-        and (waited := carried_over_wait(state, entity, newest))
-    ):
+    # A job that Kueue has admitted waits since its Workload was created, which includes any earlier wait.
+    is_admitted = wait is not None and bool(wait.admitted)
+    if state.gpu.jobs and not is_admitted and (waited := carried_over_wait(state, entity, newest)):
         entity.timestamp = min(entity.timestamp, _pod_wait_start(newest) - waited)
     if wait is None:
         return
@@ -59,7 +61,7 @@ def backdate_wait_start(state: State, entity: Entity, root: Group | None, newest
     # Only a Pod that is older than the wait can move it. So a gang is not searched for each of its Pods.
     if wait.since < entity.timestamp:
         # All Pods that Kueue has admitted have the time of their Workload.
-        since = wait.since if root is None or wait.admitted else _gang_ready_time(state, entity, root)
+        since = wait.since if root is None or is_admitted else _gang_ready_time(state, entity, root)
         entity.timestamp = min(entity.timestamp, since)
 
 
@@ -70,9 +72,8 @@ def _gang_ready_time(state: State, entity: Entity, root: Group) -> int:
         min(map(_pod_wait_start, pods)),
         *(pod.wait.since for pod in pods if pod.wait and pod.wait.ungated),
     ]
-    if (
-        complete := _minimum_reached_time(state, state.tree_of(entity))
-    ) != LATEST:  # else only its leaders are there
+    complete = _minimum_reached_time(state, state.tree_of(entity))
+    if complete != LATEST:  # else only its leaders are there
         times.append(complete)
     if all(pod.kept_uid != root.kept_uid for pod in pods):  # a gang without an object is named for a Pod
         times.append(root.created_us)
@@ -83,13 +84,14 @@ def _minimum_reached_time(state: State, tree: Tree) -> int:
     """Return when `tree` first had enough members for its minimum; LATEST if it still lacks some."""
     if tree.group.kind == POD_GROUP:
         members = state.members_of(tree.group.key)
-        times = [EARLIEST] * len(members.bound) + [
-            _pod_wait_start(state.pods[key]) for key in members.pending
-        ]
+        times = [EARLIEST] * len(members.bound)  # a member on a node has not delayed the pending ones
+        times += [_pod_wait_start(state.pods[key]) for key in members.pending]
     else:
         times = [_minimum_reached_time(state, child) for child in tree.children]
     needed = tree.group.min_count
-    return LATEST if len(times) < needed else max(sorted(times)[:needed], default=EARLIEST)
+    if len(times) < needed:
+        return LATEST
+    return max(sorted(times)[:needed], default=EARLIEST)
 
 
 def _pod_wait_start(pod: Pod) -> int:
