@@ -5,7 +5,10 @@ from ganger.domain.cycle import decide
 from ganger.domain.kube.times import SECOND
 from ganger.domain.scheduler_version import SCHEDULER
 from ganger.domain.scheduling.decision import Decision
+from ganger.testing.manifests import composite, topology_constraint
 from support.objects.build import VIRTUAL_START_US, MemoryLog, event_for_manifest, group, node, pod
+from support.objects.claim_users import GPU_NODE, gpu_user
+from support.objects.devices import claim
 
 
 def decided(story: MemoryLog) -> Decision:
@@ -205,3 +208,42 @@ def test_deciding_later_gives_same_bindings_with_later_timestamp() -> None:
     now, later = decided(story), decided(story.wait(10))
     assert later.attempt.at == now.attempt.at + 10 * SECOND
     assert later.payloads[1:] == now.payloads[1:]
+
+
+def test_members_of_one_shape_that_do_not_fit_share_a_finding_although_others_come_between() -> None:
+    gang = [pod(f"g-{number}", cpu=cpu, group="g") for number, cpu in enumerate(["9", "1", "9"])]
+    (shape,) = decided(MemoryLog(node("n", cpu="2"), group("g", 1), *gang)).attempt.shapes
+    assert shape.pods == ("default/g-0", "default/g-2")
+
+
+def test_only_the_group_that_misses_its_minimum_lists_the_members_that_fitted() -> None:
+    story = MemoryLog(
+        node("n", cpu="2"),
+        composite("tree", 2),
+        group("fits", 1, parent="tree"),
+        group("g", 2, parent="tree"),
+    )
+    story.add(pod("fits-0", cpu="1", group="fits"), *members(2, cpu="1"))
+    assert {found.group: found.fitted for found in decided(story).attempt.groups} == {
+        "CompositePodGroup/default/tree": (),
+        "PodGroup/default/fits": (),
+        "PodGroup/default/g": ("default/g-0",),
+    }
+
+
+def test_decision_relies_on_the_nodes_of_running_members_below_a_topology_constraint() -> None:
+    nodes = [node(name, labels={"rack": "a"}) for name in "mn"]
+    gang = [group("g", 2, parent="tree"), pod("runs", group="g", node="m"), *members(1)]
+    in_one_rack = composite("tree", 1, **topology_constraint("rack"))
+    assert decided(MemoryLog(*nodes, in_one_rack, *gang)).domain_nodes == {"m"}
+    assert decided(MemoryLog(*nodes, composite("tree", 1), *gang)).domain_nodes == frozenset()
+
+
+def test_single_pod_gets_its_devices_on_its_nominated_node_too() -> None:
+    gpu = claim("c")
+    gpu["metadata"]["namespace"] = "default"
+    story = MemoryLog(*GPU_NODE, gpu, gpu_user("a", "c"))
+    without_nomination = decided(story).payloads[1:]
+    story.append(ev.PodNominated(pod="default/a", uid="uid-of-a", node="n1"))
+    assert decided(story).payloads[1:] == without_nomination
+    assert ev.DevicesAllocated in map(type, without_nomination)

@@ -10,10 +10,12 @@ from ganger.domain import events as ev
 from ganger.domain.cycle import decide
 from ganger.domain.errors import CorruptLog
 from ganger.domain.events import Event
+from ganger.domain.kube.alpha_groups import VERSION_ANNOTATION
 from ganger.domain.kube.messages import GATED_MESSAGE
+from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
 from ganger.domain.objects import StatusCondition
-from ganger.domain.queue.queue import Lane, LastOutcome
+from ganger.domain.queue.queue import ChangeKind, Lane, LastOutcome
 from ganger.domain.reducer import REDUCERS, fold
 from ganger.domain.state.state import State
 from support.objects.build import VIRTUAL_START_US, MemoryLog, event_for_manifest, group, node, pod
@@ -436,3 +438,248 @@ def test_only_pod_change_takes_a_pod_out_of_the_counts_and_puts_it_back() -> Non
     handlers = [domain / "reducer.py", *domain.glob("handlers/*.py"), *domain.glob("state/gpu/*.py")]
     callers = [each.name for each in handlers if re.search(r"\.(add|remove)_pod\(", each.read_text())]
     assert callers == ["pod_changes.py"]
+
+
+# What follows for the queue and for other objects
+
+SCHEDULED_BY_GANGER = ev.ClusterObserved(source="test", schedules=("default-scheduler",))
+
+
+def nominated(name: str, to: str = "n", **fields: str) -> ev.PodNominated:
+    return ev.PodNominated(pod=f"default/{name}", uid=f"uid-of-{name}", node=to, **fields)
+
+
+def evicted(name: str, **fields: str) -> ev.PodEvicted:
+    key, uid = f"default/{name}", f"uid-of-{name}"
+    return ev.PodEvicted(
+        at=VIRTUAL_START_US, grace=30, message="", node="n", pod=key, preemptor="", uid=uid, **fields
+    )
+
+
+def updated(manifest: dict) -> ev.Payload:
+    return event_for_manifest(manifest, "Updated")
+
+
+def with_metadata(manifest: dict, **fields: object) -> dict:
+    return {**manifest, "metadata": {**manifest["metadata"], **fields}}
+
+
+def refuse(story: MemoryLog, name: str) -> None:
+    """Log a failed attempt of an entity, which then waits for a change."""
+    number = story.state.queue.entities[name].attempts + 1
+    story.append(structs.replace(attempted(name, number, "unschedulable"), snapshot=story.state.position))
+    assert not is_woken(story, name)
+
+
+def is_woken(story: MemoryLog, name: str) -> bool:
+    return story.state.queue.is_woken(story.state.queue.entities[name])
+
+
+def test_deletion_of_a_group_that_does_not_exist_raises_corrupt_log() -> None:
+    with pytest.raises(CorruptLog, match="there is no PodGroup default/g"):
+        MemoryLog().append(ev.PodGroupDeleted(key="default/g", uid="uid-of-g"))
+
+
+def test_each_change_of_a_pod_or_group_becomes_its_revision() -> None:
+    story = MemoryLog(
+        node("n"), group("g", 1, disruptionMode={"all": {}}), pod("g-0", group="g", node="n"), pod("a")
+    )
+    state = story.state
+    story.append(nominated("a"))
+    assert state.pods["default/a"].revision == state.position
+    story.append(updated(pod("a")))
+    assert state.pods["default/a"].revision == state.position
+    story.append(evicted("g-0", group="default/g"))
+    assert state.pods["default/g-0"].revision == state.groups["default/g"].revision == state.position
+    story.append(ev.PodGroupUpdated(key="default/g", deletion=ev.Deletion(at=0, grace=0)))
+    assert state.groups["default/g"].revision == state.position
+    story.append(updated(node("n")))
+    assert state.node_records["n"].revision == state.position
+
+
+def test_new_manifest_of_a_group_keeps_its_conditions_and_its_deletion() -> None:
+    gang = group("g", 1, disruptionMode={"all": {}})
+    story = MemoryLog(node("n"), gang, pod("g-0", group="g")).decide()
+    deletion = ev.Deletion(at=VIRTUAL_START_US, grace=0)
+    story.append(evicted("g-0", group="default/g"), ev.PodGroupUpdated(key="default/g", deletion=deletion))
+    story.append(updated(gang))
+    found = story.state.groups["default/g"]
+    assert (found.condition.reason, found.disruption.status, found.deletion) == (
+        "Scheduled",
+        "True",
+        deletion,
+    )
+    assert found.manifest == story.state.position
+
+
+@pytest.mark.parametrize("change", ["Added", "Updated"])
+def test_group_is_being_deleted_from_the_manifest_that_says_so_until_it_is_gone(change: str) -> None:
+    story = MemoryLog(group("stays", 1), *([group("g", 1)] if change == "Updated" else []))
+    story.append(
+        event_for_manifest(with_metadata(group("g", 1), deletionTimestamp="2026-01-01T00:00:00Z"), change)
+    )
+    assert story.state.groups["default/g"].deletion == ev.Deletion(at=VIRTUAL_START_US, grace=0)
+    assert list(story.state.deleting_groups) == ["default/g"]
+    story.append(ev.PodGroupDeleted(key="default/g", uid="uid-of-g"))
+    assert list(story.state.deleting_groups) == []
+
+
+def test_only_an_observed_group_of_a_tree_knows_its_workload() -> None:
+    leaf = group("g", 1, parent="tree")
+    for story, workload in (
+        (MemoryLog(), None),
+        (MemoryLog().append(ev.ClusterObserved(source="test")), "job"),
+    ):
+        assert story.add(leaf).state.groups["default/g"].workload == workload
+        assert story.append(updated(leaf)).state.groups["default/g"].workload == workload
+
+
+def test_alpha_group_without_a_priority_takes_that_of_its_first_member() -> None:
+    alpha = with_metadata(group("g", 1), annotations={VERSION_ANNOTATION: "v1alpha2"})
+    story = MemoryLog(alpha, pod("g-0", group="g", priority=7))
+    assert story.state.groups["default/g"].priority == story.state.queue.entities[GANG].priority == 7
+
+
+@pytest.mark.parametrize(
+    ("before", "change", "wakes"),
+    [
+        pytest.param([], event_for_manifest(group("g", 1)), True, id="it comes"),
+        pytest.param([group("g", 1, priority=5)], updated(group("g", 1)), True, id="its priority falls"),
+        pytest.param([group("g", 1)], updated(group("g", 2)), False, id="its minCount changes"),
+        pytest.param(
+            [group("g", 1)], ev.PodGroupDeleted(key="default/g", uid="uid-of-g"), True, id="it goes"
+        ),
+    ],
+)
+def test_refused_pod_is_retried_if_a_group_changes_the_priority_of_running_members(
+    before: list[dict], change: ev.Payload, wakes: bool
+) -> None:
+    story = MemoryLog(
+        node("n", cpu="1"), *before, pod("g-0", cpu="1", group="g", node="n"), pod("a", cpu="1")
+    )
+    refuse(story, "Pod/default/a")
+    assert is_woken(story.append(change), "Pod/default/a") is wakes
+
+
+@pytest.mark.parametrize(
+    "taking",
+    [
+        pytest.param(event_for_manifest(pod("new", cpu="1", node="n")), id="a Pod comes bound"),
+        pytest.param(updated(pod("other", cpu="1", node="n")), id="a manifest names the node"),
+        pytest.param(nominated("other"), id="another Pod is nominated"),
+    ],
+)
+def test_nominated_pod_is_retried_when_another_takes_room_on_its_node(taking: ev.Payload) -> None:
+    story = MemoryLog(node("n", cpu="2"), pod("a", cpu="2"), pod("other", cpu="1")).append(nominated("a"))
+    refuse(story, "Pod/default/a")
+    assert is_woken(story.append(taking), "Pod/default/a")
+
+
+@pytest.mark.parametrize(
+    "arrival",
+    [event_for_manifest(pod("v-2", group="v", node="far")), updated(pod("v-1", group="v", node="far"))],
+    ids=["a new Pod", "a pending Pod"],
+)
+def test_preempting_gang_is_retried_when_its_victim_gets_a_member_on_another_node(
+    arrival: ev.Payload,
+) -> None:
+    victim = [
+        group("v", 1, disruptionMode={"all": {}}),
+        pod("v-0", cpu="2", group="v", node="n"),
+        pod("v-1", group="v"),
+    ]
+    story = MemoryLog(
+        node("n", cpu="2"), node("far", cpu="1"), *victim, group("g", 1), pod("g-0", cpu="2", group="g")
+    )
+    story.append(nominated("g-0", group="default/g"))
+    refuse(story, GANG)
+    assert is_woken(story.append(arrival), GANG)
+
+
+@pytest.mark.parametrize(
+    "deletion",
+    [evicted("runs"), ev.PodUpdated(key="default/runs", node="n", deletion=ev.Deletion(at=0, grace=30))],
+    ids=["evicted", "deleted"],
+)
+def test_pod_with_a_spread_constraint_is_retried_once_when_a_counted_pod_begins_to_end(
+    deletion: ev.Payload,
+) -> None:
+    labels = {"app": "web"}
+    spread = {
+        "maxSkew": 1,
+        "topologyKey": "zone",
+        "whenUnsatisfiable": "DoNotSchedule",
+        "labelSelector": {"matchLabels": labels},
+    }
+    story = MemoryLog(
+        node("n"), pod("runs", node="n", labels=labels), pod("a", topologySpreadConstraints=[spread])
+    )
+    refuse(story, "Pod/default/a")
+    assert is_woken(story.append(deletion), "Pod/default/a")
+    refuse(story, "Pod/default/a")
+    story.append(ev.PodUpdated(key="default/runs", node="n", deletion=ev.Deletion(at=0, grace=1)))
+    assert not is_woken(story, "Pod/default/a")
+
+
+def test_gang_is_gated_again_when_a_running_member_ends() -> None:
+    story = MemoryLog(node("n"), group("g", 2), pod("g-0", group="g", node="n"), pod("g-1", group="g"))
+    assert story.state.queue.entities[GANG].gate is None
+    story.append(status("g-0", '{"phase":"Failed"}', node="n", group="default/g"))
+    assert story.state.queue.entities[GANG].gate is not None
+
+
+@pytest.mark.parametrize("was_refused", [False, True])
+def test_manifest_that_names_a_node_marks_the_pod_scheduled_and_ends_its_nomination(
+    was_refused: bool,
+) -> None:
+    story = MemoryLog(node("n", cpu="1"), pod("a", cpu="2"))
+    if was_refused:
+        story.decide()
+    story.append(nominated("a")).wait(5).append(updated(pod("a", cpu="2", node="n")))
+    scheduled = StatusCondition("True", "", "", story.now)
+    assert (condition(story, "a"), story.state.pods["default/a"].nominated) == (scheduled, None)
+    story.wait(5).append(updated(pod("a", cpu="2", node="n")))
+    assert condition(story, "a") == scheduled
+
+
+def test_assumed_pod_is_not_marked_scheduled_by_a_manifest_without_a_node() -> None:
+    story = MemoryLog().append(SCHEDULED_BY_GANGER).add(node("n"), pod("a")).decide()
+    story.append(updated(pod("a", labels={"new": "label"})))
+    assert (story.state.pods["default/a"].node, condition(story, "a")) == ("n", None)
+
+
+def test_node_is_absent_while_it_is_missing_and_has_a_pod_that_has_not_ended() -> None:
+    story = MemoryLog(pod("a"), pod("b", node="m"))
+    assert list(story.state.absent) == ["m"]
+    story.append(updated(pod("a", node="n")))
+    assert list(story.state.absent) == ["m", "n"]
+    story.add(node("n")).append(status("b", '{"phase":"Failed"}', node="m"))
+    assert list(story.state.absent) == []
+    story.append(ev.NodeDeleted(key="n", uid="uid-of-n"))
+    assert list(story.state.absent) == ["n"]
+
+
+@pytest.mark.parametrize(
+    "move",
+    [ev.PodUpdated(key="default/a", group="default/g"), updated(pod("a", group="g"))],
+    ids=["alone", "with its manifest"],
+)
+@pytest.mark.parametrize("old_group", [None, "old"])
+def test_observed_pod_that_moves_to_a_group_is_queued_only_with_that_group(
+    old_group: str | None, move: ev.Payload
+) -> None:
+    story = (
+        MemoryLog().append(SCHEDULED_BY_GANGER).add(group("g", 1), group("old", 1), pod("a", group=old_group))
+    )
+    assert list(story.append(move).state.queue.entities) == [GANG]
+
+
+def test_running_pod_that_moves_to_a_group_completes_its_quorum_and_may_be_a_new_victim() -> None:
+    story = MemoryLog().append(SCHEDULED_BY_GANGER, ev.SchedulerConfigured(gpu=GpuPolicy()))
+    story.add(node("n"), group("g", 2), pod("g-0", group="g"), pod("runs", node="n"))
+    assert story.state.queue.entities[GANG].gate is not None
+    story.append(
+        ev.PodUpdated(key="default/runs", group="default/g", node="n", status=Raw(b'{"phase":"Running"}'))
+    )
+    assert story.state.queue.entities[GANG].gate is None
+    assert story.state.queue.last_change_position(ChangeKind.FREED) == story.state.position

@@ -11,22 +11,27 @@ from hypothesis import strategies as st
 from ganger.cli.text.replay import replay_result_lines
 from ganger.domain import events as ev
 from ganger.domain.cycle import decide
-from ganger.domain.errors import CorruptLog
+from ganger.domain.errors import CorruptLog, Expired
 from ganger.domain.events.envelope import Envelope, canonical_json, decode_line, encode_line
 from ganger.domain.events.hash_chain import GENESIS
 from ganger.domain.events.upcasters import encode_event_for_append
 from ganger.domain.kube.times import SECOND
+from ganger.domain.reducer import fold
 from ganger.domain.scheduler_version import RULES, SCHEDULER
 from ganger.domain.scheduling.commit_check import is_still_valid
-from ganger.domain.state.snapshots.codec import copy_state, encode_state
+from ganger.domain.state.snapshots.codec import FORMAT, SNAPSHOT_FORMAT, copy_state, encode_state
+from ganger.domain.state.state import State
 from ganger.replay import replay as replaying
 from ganger.replay.replay import ArchivedLog, StoredLog, replay
 from ganger.replay.result import ReplayResult
 from ganger.replay.snapshot_checker import snapshot_store_of
+from ganger.store.beginnings import LogStart, StateLine
+from ganger.store.chain import LogHead
 from ganger.store.engine import Store
 from ganger.store.errors import BadArchive
 from ganger.store.files.archive import export_log
 from ganger.store.files.compression import open_archive
+from ganger.store.snapshots import Snapshots
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
@@ -423,3 +428,65 @@ def test_divergence_on_pod_with_claims_hints_at_earlier_builds(user: dict, class
     has_claims = not user["spec"].keys().isdisjoint({"volumes", "resourceClaims"})
     assert not result.same
     assert ("Earlier builds" in str(replay_result_lines(result))) == (has_claims and not classes)
+
+
+def test_column_that_differs_from_its_line_raises_corrupt_log_although_the_source_checks_hashes() -> None:
+    source = Lines(lines_of(MemoryCluster(node("n"), node("m"))))
+    source.checks_hashes = True
+    source.stored[1] = source.stored[1]._replace(at=0)
+    with pytest.raises(CorruptLog) as caught:
+        replay(source)
+    assert caught.value.position == 2
+
+
+# A part of a log
+
+
+@pytest.mark.parametrize(("until", "events"), [(2, 2), (3, 4), (4, 4), (5, 5), (99, 6)])
+def test_replay_until_a_position_ends_with_the_batch_of_that_event(until: int, events: int) -> None:
+    cluster = MemoryCluster(node("n"), pod("a")).decide().add(node("m")).add(node("o"))
+    result = replay(Lines(lines_of(cluster)), until=until)
+    assert (result.same, result.events) == (True, events)
+
+
+def window_of(cluster: MemoryCluster, after: int) -> Lines:
+    lines = lines_of(cluster)
+    last = Lines(lines).stored[after - 1]
+    state = encode_state(fold(State(), cluster.events[:after]))
+    line = StateLine(at=last.at, format=FORMAT, position=after, state=state).canonical_line
+    return Lines(lines[after:], LogStart(LogHead(after, last.hash, last.at), line))
+
+
+def test_window_repeats_an_attempt_only_if_it_has_the_state_that_the_attempt_saw() -> None:
+    cluster, position = committed_late(event_for_manifest(node("m", cpu="8"), "Updated"))
+    seen, unseen = (replay(window_of(cluster, after)) for after in (position - 2, position - 1))
+    assert (seen.same, seen.attempts, seen.unseen) == (True, 1, 0)
+    assert (unseen.same, unseen.differs, unseen.attempts, unseen.unseen) == (False, False, 0, 1)
+
+
+def test_replay_of_a_window_cannot_end_before_its_start() -> None:
+    window = window_of(gangs_in_turn(), 3)
+    assert replay(window, until=3).begins_after == 3
+    with pytest.raises(Expired):
+        replay(window, until=2)
+
+
+def test_log_whose_attempts_are_all_of_other_rules_is_neither_the_same_nor_different() -> None:
+    cluster = MemoryCluster(node("n"), pod("a")).decide()
+    source, _ = tampered(cluster, "GroupAttempted", lambda payload: payload.update(scheduler="ganger/0"))
+    result = replay(source)
+    assert (result.same, result.differs, result.elsewhere, result.unseen) == (False, False, 1, 0)
+    assert replay(tampered(cluster, "PodBound", to_another_node)[0]).differs
+
+
+def test_replay_passes_over_snapshots_of_another_format_and_reports_those_of_another_log(
+    sqlite_store: Store,
+) -> None:
+    cluster = Cluster.open(sqlite_store, "c", clock=VirtualClock(VIRTUAL_START_US))
+    cluster.apply([node("n"), node("m")])
+    Snapshots(sqlite_store, "c", format=1).save(1, cluster.log.hash_at(1), b"older")
+    snapshots = Snapshots(sqlite_store, "c", format=SNAPSHOT_FORMAT)
+    snapshots.save(2, bytes(32), encode_state(cluster.state))
+    result = replay(StoredLog(cluster.log), snapshots=snapshots)
+    assert (result.differs, result.snapshots) == (True, 1)
+    assert [(bad.position, bad.fault) for bad in result.bad_snapshots] == [(2, "it belongs to another log")]

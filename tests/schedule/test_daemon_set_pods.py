@@ -284,3 +284,13 @@ def test_job_in_a_dump_waits_if_it_fits_beside_the_pod_once_another_job_has_ende
     )
     assert "reserved for Pod default/agent" in answer
     assert "cannot start" not in answer
+
+
+def test_room_is_left_only_while_the_node_exists_and_is_large_enough():
+    world = World()
+    world.see(daemon(gpus=2, to="later"))
+    for gpus, is_left in ((2, True), (1, False), (2, True)):
+        world.see(node("later", gpus))
+        assert ("later" in world.state.daemons.nominated) is is_left
+    world.add(ev.NodeDeleted(key="later", uid=world.state.node_records["later"].uid))
+    assert "later" not in world.state.daemons.nominated

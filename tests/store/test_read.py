@@ -13,7 +13,9 @@ from ganger.store import tables
 from ganger.store.catalog import stream_names
 from ganger.store.chain import EMPTY_HEAD
 from ganger.store.engine import Store
+from ganger.store.errors import DamagedEvent
 from ganger.store.log import ATTEMPT, HISTORY_PAGE, PAGE, PLACEMENT, EventLog
+from ganger.store.skipped_damage import skipping_damage
 from support.stores.drafts import draft, drafts
 
 NewLog = Callable[[], EventLog]
@@ -226,3 +228,39 @@ def _stream_id(log: EventLog) -> int:
     with log.store.read_transaction() as connection:
         query = tables.streams.select().where(tables.streams.c.name == log.stream)
         return int(connection.execute(query).one().id)
+
+
+def test_line_sizes_are_those_of_the_stored_lines(log: EventLog) -> None:
+    log.append([draft("a"), draft("a-longer-name")], at=1)
+    assert log.line_sizes([2, 1, 9]) == {event.position: len(event.line) for event in log.read()}
+
+
+def test_hash_at_gives_the_chain_from_its_genesis_to_its_head(log: EventLog) -> None:
+    log.append(drafts(2), at=1)
+    first, second = log.read()
+    assert [log.hash_at(position) for position in range(4)] == [GENESIS, first.hash, second.hash, None]
+
+
+def test_search_for_keys_finds_each_key_once_beyond_its_first_page(log: EventLog) -> None:
+    log.append([*drafts(5), draft("other")], at=1)
+    assert sorted(log.search_object_keys("Pod", "p", page=2)) == [f"default/p{n}" for n in range(5)]
+
+
+def test_only_searches_leave_out_a_damaged_event_and_only_if_they_are_told_to(log: EventLog) -> None:
+    log.append([draft()] * 3, at=1)
+    second = (tables.events.c.stream_id == _stream_id(log)) & (tables.events.c.position == 2)
+    with log.store.write_transaction() as connection:
+        connection.execute(tables.events.update().where(second).values(line=log.get(1).line))
+    searches = (
+        lambda: log.history("Pod/default/a"),
+        lambda: log.events_of_type("PodAdded"),
+        lambda: log.search_positions([1, 2, 3]),
+        lambda: (event for _, event in log.events_with_their_subject(["Pod/default/a"], until=3)),
+    )
+    for search in searches:
+        with pytest.raises(DamagedEvent):
+            list(search())
+        with skipping_damage():
+            assert [event.position for event in search()] == [1, 3]
+    with skipping_damage(), pytest.raises(DamagedEvent):
+        list(log.read())

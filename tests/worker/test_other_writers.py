@@ -7,13 +7,14 @@ from itertools import count
 import pytest
 from sqlalchemy import event
 
-from ganger.domain.errors import PositionConflict
+from ganger.domain import events as ev
+from ganger.domain.errors import PositionConflict, Unfoldable
 from ganger.store.errors import StoreUnavailable
 from ganger.worker import atomic_commit, cycle_worker
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Limits, Worker
-from support.objects.build import VIRTUAL_START_US, group, node, pod
+from support.objects.build import VIRTUAL_START_US, event_for_manifest, group, node, pod
 
 
 def open_cluster(store):
@@ -164,3 +165,25 @@ def test_a_connection_that_is_lost_under_the_lock_is_an_outage_or_does_no_harm(p
         cluster.apply(changed)
 
     assert [each.change for each in open_cluster(postgres_store).apply(changed)] == ["unchanged"] * 2
+
+
+def test_state_and_listeners_have_the_events_of_other_processes_before_a_locked_write(sqlite_store):
+    cluster, other = open_cluster(sqlite_store), open_cluster(sqlite_store)
+    heard = []
+    cluster.listen(lambda _, events: heard.extend(event.position for event in events))
+    for name in "ab":  # after its first conflict, it locks the log before it writes
+        other.apply([node(f"theirs-{name}")])
+        mine = event_for_manifest(node(f"mine-{name}"))
+        cluster.write_in_turn(lambda mine=mine: cluster.append([mine], actor="user"))
+
+    assert list(cluster.state.node_records) == ["theirs-a", "mine-a", "theirs-b", "mine-b"]
+    assert heard == [1, 2, 3, 4]
+
+
+def test_observation_that_cannot_be_folded_is_refused_whole(sqlite_store):
+    cluster = open_cluster(sqlite_store)
+
+    with pytest.raises(Unfoldable):
+        cluster.append_observed([event_for_manifest(node("n")), ev.NodeDeleted(key="unknown", uid="")])
+
+    assert (cluster.log.head().position, cluster.state.node_records) == (0, {})

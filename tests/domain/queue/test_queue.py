@@ -12,7 +12,7 @@ from ganger.domain import events as ev
 from ganger.domain.cycle import decide
 from ganger.domain.kube.times import SECOND
 from ganger.domain.queue.backoff import backoff_end_time, backoff_us
-from ganger.domain.queue.queue import ChangeKind, Entity, Lane, LastOutcome, Queue, QueueGate
+from ganger.domain.queue.queue import ChangeKind, Entity, Lane, LastOutcome, Queue, QueueGate, RefusedRequest
 from ganger.domain.state.snapshots.codec import copy_state
 from support.objects.build import MemoryLog, event_for_manifest, group, key_of, node, pod
 from support.objects.memory_clusters import MemoryCluster, entities_with_missed_retry
@@ -533,3 +533,121 @@ def test_emptying_a_queue_or_its_copy_leaves_the_other_as_it_was(first_used: str
             "Pod/a/in-backoff",
             "Pod/a/waits-for-room",
         ]
+
+
+def refused(name: str, **fields: object) -> Entity:
+    return entity(name, **{"verdict": LastOutcome.REJECTED, "snapshot": 5, **fields})
+
+
+def test_short_gang_goes_first_in_its_priority_but_not_before_a_higher_one() -> None:
+    queue = Queue()
+    queue.put(entity("PodGroup/a/older", is_pod=False, timestamp=1))
+    queue.put(entity("PodGroup/a/short", is_pod=False, timestamp=2, is_short=True))
+    queue.put(entity("PodGroup/a/important", is_pod=False, timestamp=3, priority=1))
+    assert tried_in_order(queue, 0) == ["PodGroup/a/important", "PodGroup/a/short", "PodGroup/a/older"]
+
+
+def test_copy_keeps_the_retry_by_clock_and_its_own_refused_requests() -> None:
+    queue = MemoryLog().append(ev.SchedulerConfigured(retry="byClock")).state.queue
+    queue.put(refused(GANG, is_pod=False), RefusedRequest((), 3))
+    copy = queue.copy()
+    queue.put(refused(GANG, is_pod=False), RefusedRequest((), 4))
+    assert copy.last_refused_request(copy.entities[GANG]).pods == 3
+    assert copy.is_woken(copy.entities[GANG])
+
+
+def test_retry_by_clock_retries_a_single_pod_after_an_error() -> None:
+    queue = MemoryLog().append(ev.SchedulerConfigured(retry="byClock")).state.queue
+    queue.put(refused(POD, verdict=LastOutcome.ERROR, due_us=SECOND))
+    assert queue.next_due_time() == SECOND
+
+
+def test_queue_that_is_asked_about_an_earlier_time_answers_for_that_time() -> None:
+    queue = Queue()
+    queue.put(refused("PodGroup/a/g", is_pod=False, priority=9, changed=6, due_us=9))
+    queue.put(refused("Pod/a/failed", verdict=LastOutcome.ERROR, priority=2, changed=6, due_us=3))
+    queue.put(refused("Pod/a/due-first", priority=1, changed=6, due_us=4))
+    queue.put(refused("Pod/a/due-later", priority=3, changed=6, due_us=5))
+    queue.put(refused("Pod/a/not-woken", priority=8, due_us=1))
+    assert [queue.next_entity_to_try(now).name for now in (9, 5, 4, 2)] == [
+        "PodGroup/a/g",
+        "Pod/a/due-later",
+        "Pod/a/failed",
+        "Pod/a/due-first",
+    ]
+
+
+def test_last_change_of_a_kind_is_the_latest_of_that_kind_and_the_rarer_ones() -> None:
+    queue = Queue()
+    assert [queue.last_change_position(kind) for kind in ChangeKind] == [0] * len(ChangeKind)
+    queue.record_change(ChangeKind.FREED, 3)
+    queue.record_and_wake(ChangeKind.RULE, 5)
+    queue.record_change(ChangeKind.MOVE, 7)
+    queue.record_change(ChangeKind.ANY, 9)
+    assert {kind.name: queue.last_change_position(kind) for kind in ChangeKind} == {
+        "OWN": 0,
+        "FREED": 3,
+        "MOVE": 7,
+        "RULE": 7,
+        "CLAIM": 7,
+        "ANY": 9,
+    }
+
+
+def test_node_that_comes_between_a_refusal_and_its_commit_is_not_missed() -> None:
+    story = MemoryLog(node("n", cpu="1"), pod("p", cpu="2"))
+    refusal = decide(story.state, story.now)
+    story.add(node("m", cpu="2")).append(*refusal.payloads).decide()
+    assert story.state.pods["default/p"].node == "m"
+
+
+def test_wake_condition_lasts_while_an_entity_waits_on_it() -> None:
+    queue = Queue()
+    for pods in (1, 2, 3):
+        queue.put(refused(f"PodGroup/a/{pods}", wakes_on=ChangeKind.FREED), RefusedRequest((), pods))
+    (condition,) = queue.wake_conditions()
+    queue.wake(condition, 6, beyond=2)
+    queue.wake_entity("PodGroup/a/2", 7)
+    queue.wake_entity("PodGroup/a/3", 8)  # it is awake, so the first cause stays
+    assert [queue.last_wake_position(waiter) for waiter in queue.entities.values()] == [0, 7, 6]
+    assert queue.wake_conditions() == [condition]
+    copy = queue.copy()
+    queue.drop("PodGroup/a/1")
+    copy.wake(condition, 9)
+    assert queue.wake_conditions() == copy.wake_conditions() == []
+    assert not queue.any_waits_for_change
+    assert not copy.any_waits_for_change
+
+
+def test_versions_tell_which_entities_were_put_since() -> None:
+    queue = Queue()
+    for name in "abcd":
+        queue.put(entity(f"Pod/a/{name}"))
+    seen = queue.version_of("Pod/a/c")
+    queue.put(entity("Pod/a/a"))
+    queue.drop("Pod/a/b")
+    assert list(queue.names_changed_since(seen)) == ["Pod/a/a", "Pod/a/d"]
+    assert queue.version_of("Pod/a/b") == 0
+    queue = queue.copy()
+    queue.put(entity("Pod/a/e"))
+    assert list(queue.names_changed_since(seen)) == ["Pod/a/e", "Pod/a/a", "Pod/a/d"]
+
+
+def test_tracked_changes_name_the_entities_that_were_put_woken_or_dropped() -> None:
+    queue = queue_with_each_kind_of_wait()
+    changed = queue.track_changes()
+    queue.copy().drop("Pod/a/new")
+    queue.put(entity("Pod/a/another"))
+    queue.record_and_wake(ChangeKind.FREED, 7)
+    queue.drop("Pod/a/ready")
+    assert changed == {"Pod/a/another", "Pod/a/waits-for-room", "Pod/a/ready"}
+
+
+def test_several_are_due_with_two_entities_that_can_be_tried() -> None:
+    for second in (entity("Pod/a/new"), refused("Pod/a/in-backoff", changed=6, due_us=SECOND)):
+        queue = Queue()
+        queue.put(entity(POD))
+        assert queue.next_entity_to_try(0).name == POD
+        assert not queue.has_several_due
+        queue.put(second)
+        assert queue.has_several_due

@@ -7,6 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ganger.domain import events as ev
+from ganger.domain.kube import messages as texts
 from ganger.domain.scheduling.gang import LeafResult, try_pod_group
 from ganger.domain.state.state import State
 from support.objects.build import MemoryLog, group, node, pod
@@ -175,3 +176,29 @@ def test_gang_of_identical_pods_succeeds_iff_nodes_fit_its_minimum(
                 *members(*[cpu] * count),
             ).state
             assert run(state, minimum=minimum)[0].succeeded is (minimum <= fits)
+
+
+def try_members(cpus: tuple[int, ...], **rules: object) -> LeafResult:
+    """Try members with these requests on a node with 4 cpu."""
+    state = MemoryLog(node("n", cpu="4"), *members(*cpus)).state
+    waiting = [(member, member.spec.shape) for member in state.pods.values()]
+    return try_pod_group(state.nodes.usage_for_cycle(), waiting, bound=0, **rules)
+
+
+def test_no_more_members_are_placed_than_the_most_also_if_their_shapes_differ() -> None:
+    result = try_members((2, 1, 1), minimum=1, most=2)
+    assert [member.name for member, _ in result.placed] == ["p0", "p1"]
+    assert [member.name for member in result.untried] == ["p2"]
+
+
+@pytest.mark.parametrize(
+    ("minimum", "needed", "text"),
+    [
+        pytest.param(1, "p0", "", id="the needed member fits"),
+        pytest.param(1, "p1", texts.NEEDED_MEMBER, id="only the needed member is missing"),
+        pytest.param(3, "p1", texts.min_count_unmet_text(3, 1, 1), id="the minimum is missed too"),
+    ],
+)
+def test_gang_fails_without_a_needed_member(minimum: int, needed: str, text: str) -> None:
+    result = try_members((1, 9, 1), minimum=minimum, needed={f"default/{needed}"})
+    assert (result.succeeded, result.text) == (text == "", text)

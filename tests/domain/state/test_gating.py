@@ -5,7 +5,9 @@ import pytest
 from ganger.domain import events as ev
 from ganger.domain.cycle import decide
 from ganger.domain.queue.queue import Lane, QueueGate
+from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from support.objects.build import MemoryLog, composite, event_for_manifest, group, node, pod
+from support.objects.claim_users import gpu_user
 
 QUORUM = QueueGate(
     Lane.GATED, "GangScheduling", "waiting for minCount pods from a gang to appear in scheduling queue"
@@ -210,3 +212,91 @@ def test_active_group_is_gated_again_by_lost_quorum_gate_or_deletion(
     story.append(change)
     assert story.state.queue.entities["PodGroup/default/g"].gate == gate
     assert decide(story.state, 0) is None
+
+
+CLUSTERS = {
+    "simulated": (),
+    "scheduled": (ev.ClusterObserved(source="test", schedules=("default-scheduler",)),),
+}
+LWS = "leaderworkerset.sigs.k8s.io"
+
+
+def gate_in(cluster: str, *objects: dict) -> QueueGate | None:
+    (entity,) = MemoryLog().append(*CLUSTERS[cluster]).add(*objects).state.queue.entities.values()
+    return entity.gate
+
+
+def labelled(gang: str, minimum: str = "1") -> dict[str, str]:
+    return {GANG_NAME: gang, GANG_MINIMUM: minimum}
+
+
+def of_another_system(made: dict) -> dict:
+    made["metadata"]["annotations"] = {"ganger.dev/system": "labels"}
+    return made
+
+
+@pytest.mark.parametrize(
+    ("cluster", "labels", "found"),
+    [
+        ("simulated", labelled("g", "0"), 'Invalid value: "0"'),
+        ("simulated", labelled("g", "two"), 'Invalid value: "two"'),
+        ("simulated", {GANG_NAME: "g"}, "Required value"),
+        ("simulated", labelled("g", "2"), None),
+        ("simulated", labelled("another", "0"), None),
+        ("scheduled", labelled("another", "0"), 'Invalid value: "0"'),
+        ("scheduled", {}, None),
+    ],
+)
+def test_gate_names_an_invalid_minimum_in_the_labels_that_declare_the_missing_group(
+    cluster: str, labels: dict, found: str | None
+) -> None:
+    text = f"pod p: metadata.labels[{GANG_MINIMUM}]: {found}: must be a whole number of at least 1"
+    expected = NO_GROUP if found is None else QueueGate(Lane.INCOMPLETE, "ganger", text)
+    assert gate_in(cluster, pod("p", group="g", labels=labels)) == expected
+
+
+@pytest.mark.parametrize(
+    ("cluster", "labels", "blames_size"),
+    [
+        ("scheduled", {f"{LWS}/name": "serve", f"{LWS}/group-index": "0"}, True),
+        ("scheduled", {f"{LWS}/name": "serve", f"{LWS}/group-index": "1"}, False),
+        ("scheduled", {f"{LWS}/name": "serve"}, False),
+        ("simulated", {f"{LWS}/name": "serve", f"{LWS}/group-index": "0"}, False),
+    ],
+)
+def test_gate_blames_the_size_of_a_leader_worker_set_only_if_ganger_derives_its_group(
+    cluster: str, labels: dict, blames_size: bool
+) -> None:
+    gate = gate_in(cluster, pod("p", group="serve-0", labels=labels))
+    assert gate.lane is Lane.INCOMPLETE
+    assert (f"metadata.annotations[{LWS}/size]" in gate.text) is blames_size
+
+
+@pytest.mark.parametrize(
+    ("cluster", "is_foreign", "label", "has_real_rules"),
+    [
+        ("scheduled", False, "another", True),
+        ("simulated", True, "g", True),
+        ("simulated", True, "another", False),
+        ("simulated", False, "g", False),
+    ],
+)
+def test_rules_of_a_real_cluster_also_gate_a_simulated_gang_that_its_labels_declare(
+    cluster: str, is_foreign: bool, label: str, has_real_rules: bool
+) -> None:
+    member = pod("p", group="g", labels=labelled(label))
+    refused, short = group("g", 1, refusedBecause="no such level"), group("g", 2)
+    if is_foreign:
+        refused, short = of_another_system(refused), of_another_system(short)
+    refusal = QueueGate(Lane.INCOMPLETE, "ganger", "no such level")
+    assert gate_in(cluster, refused, member) == (refusal if has_real_rules else None)
+    assert gate_in(cluster, short, member) == QUORUM
+    # Without a gate, the attempt reports that the members name different schedulers.
+    stranger = pod("q", group="g", labels=labelled(label), schedulerName="other")
+    assert gate_in(cluster, short, stranger, member) == (None if has_real_rules else QUORUM)
+
+
+def test_member_with_a_missing_claim_gates_its_gang_only_in_a_simulated_cluster() -> None:
+    gang = [group("g", 2), *members(1), gpu_user("x", "missing", group="g")]
+    assert gate_in("simulated", *gang).plugin == "DynamicResources"
+    assert gate_in("scheduled", *gang) is None

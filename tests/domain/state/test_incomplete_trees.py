@@ -175,3 +175,11 @@ def test_next_incomplete_report_returns_when_next_condition_is_due() -> None:
     )
     story.add(group("h", 1))
     assert queue.next_incomplete_report_time(VIRTUAL_START_US + SILENCE) is None
+
+
+def test_condition_of_a_member_outlives_the_deletion_of_its_group() -> None:
+    story = MemoryLog(group("g", **under("c")), pod("p", group="g")).wait(301)
+    before = condition_at(story, "p", story.now)
+    assert before is not None
+    story.append(ev.PodGroupDeleted(key="default/g", uid="uid-of-g"))
+    assert story.state.pods["default/p"].condition == before

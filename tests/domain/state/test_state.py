@@ -1,6 +1,7 @@
 """One log gives one State, however it is read or restored, and the State's counters are right."""
 
 from collections import Counter
+from collections.abc import Callable
 from random import Random
 
 import msgspec
@@ -16,10 +17,13 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.objects import PodStage
 from ganger.domain.queue.queue import Lane
 from ganger.domain.reducer import apply, fold
+from ganger.domain.state.gpu.policy_state import JobRecord
 from ganger.domain.state.snapshots.codec import FORMAT, copy_state, decode_state, encode_state
 from ganger.domain.state.snapshots.columns import PodColumns
 from ganger.domain.state.state import State
+from ganger.testing.manifests import budget, priority_class
 from support.objects.build import MemoryLog, event_for_manifest, group, node, pod
+from support.objects.claim_users import GPU_CLASS, delayed_class
 from support.objects.memory_clusters import MemoryCluster
 from support.objects.strategies import default_clusters, logs
 
@@ -273,3 +277,66 @@ def test_restored_pods_share_objects_for_their_shape_and_equal_labels() -> None:
     assert restored.pods == folded.pods
     assert second.spec.shape is third.spec.shape
     assert second.labels[1] is third.labels[1]
+
+
+def observed_job(name: str) -> ev.Payload:
+    job = {
+        "apiVersion": "batch/v1",
+        "kind": "Job",
+        "metadata": {"name": name, "namespace": "default", "uid": name},
+    }
+    return ev.ObjectObserved(
+        key=f"default/{name}", kind="Job.batch", uid=name, object=msgspec.Raw(msgspec.json.encode(job))
+    )
+
+
+def state_with_each_kind_of_object() -> State:
+    story = MemoryLog().append(
+        ev.ClusterObserved(source="test"), ev.KindListed(kind="Node"), observed_job("job")
+    )
+    story.add({"kind": "Namespace", "metadata": {"name": "prod", "labels": {"team": "a"}}})
+    story.add(priority_class("high", 5), budget("b", labels={"app": "a"}, minAvailable=1))
+    story.add(GPU_CLASS, delayed_class("disk"), node("n"), pod("lost", node="gone"))
+    story.add(group("leaf", 1, parent="tree"), group("leaving", 1))
+    return story.append(ev.PodGroupUpdated(key="default/leaving", deletion=ev.Deletion(at=0, grace=0))).state
+
+
+def through_a_snapshot(state: State) -> State:
+    return decode_state(encode_state(state))
+
+
+@pytest.mark.parametrize("restore", [through_a_snapshot, copy_state])
+def test_restored_state_has_each_kind_of_object_and_shares_none(restore: Callable[[State], State]) -> None:
+    state, untouched = state_with_each_kind_of_object(), state_with_each_kind_of_object()
+    restored = restore(state)
+    more = (
+        observed_job("another"),
+        event_for_manifest(delayed_class("another")),
+        event_for_manifest({**GPU_CLASS, "metadata": {"name": "another"}}),
+    )
+    fold(
+        state,
+        [Event(position, state.at, payload) for position, payload in enumerate(more, state.position + 1)],
+    )
+    assert restored.contents() == untouched.contents()
+    assert list(restored.deleting_groups) == ["default/leaving"]
+    assert (list(restored.volumes.classes), list(restored.devices.classes)) == (["disk"], ["gpu"])
+
+
+@pytest.mark.parametrize(
+    ("part", "value"),
+    [
+        ("jobs", JobRecord("Job.batch/default/g")),
+        ("ahead", (1, 2)),
+        ("failures", 3),
+        ("turns", 4),
+        ("gated_preemptors", 5),
+        ("short_by_binding", 6),
+    ],
+)
+def test_snapshot_keeps_each_record_of_the_policy_gpu_also_if_it_is_the_only_one(
+    part: str, value: object
+) -> None:
+    state = State()
+    getattr(state.gpu, part)["PodGroup/default/g"] = value
+    assert getattr(through_a_snapshot(state).gpu, part) == {"PodGroup/default/g": value}
