@@ -180,3 +180,16 @@ def test_a_tenant_gets_no_name_of_another_namespace(waited, tmp_path):
     assert [each["job"]["name"] for each in jobs["items"]] == ["mine"]
     assert jobs["lacks"] == ["the answer covers only the namespaces in which you may list Pods"]
     assert waited.refused("GET", f"{GANGER_V1}/why?namespace=other", headers=bearer("ada"))[0] == 403
+
+
+def test_if_none_match_with_a_star_matches_any_page(api):
+    api.served.cluster.apply([group("big", 2)])
+    assert api.client.get(HISTORY, headers={"if-none-match": "*"}).status_code == 304
+
+
+def test_only_a_period_that_has_not_begun_gets_a_note(api):
+    api.served.cluster.apply([group("big", 2)])
+    assert api.get(f"{HISTORY}?view=entries&since=2026-01-01T00:00:00Z")["notes"] == []
+    for view in ("entries", "story"):
+        (note,) = api.get(f"{HISTORY}?view={view}&since=2036-01-01T00:00:00Z")["notes"]
+        assert note.startswith("The period begins in the future")

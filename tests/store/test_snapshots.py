@@ -150,3 +150,24 @@ def test_save_retains_newest_snapshots_and_one_per_spacing_interval(log: EventLo
     kept = Snapshots(log.store, log.stream, format=1, newest=2, spacing=10)
     save(kept, log, *range(1, 46))
     assert kept.positions() == [45, 44, 39, 29, 19, 9]
+
+
+def test_delete_invalid_deletes_only_bad_snapshots_and_stops_when_told(
+    kept: Snapshots, log: EventLog
+) -> None:
+    save(kept, log, 3, 5, 7)
+    damage(log, 7, format=2)
+    damage(log, 3, body=b"torn")
+    assert (kept.delete_invalid(stop=lambda: True), kept.positions()) == (0, [7, 5, 3])
+    assert (kept.delete_invalid(stop=lambda: False), kept.positions()) == (2, [5])
+
+
+def test_damaged_log_keeps_its_invalid_snapshots_for_a_salvage(kept: Snapshots, log: EventLog) -> None:
+    save(kept, log, 7)
+    damage(log, 7, chain_hash=bytes(32))
+    with log.store.write_transaction() as connection:
+        connection.execute(
+            update(streams).where(streams.c.name == log.stream).values(damage="found by verify")
+        )
+    assert kept.load().snapshot is None
+    assert kept.positions() == [7]

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from itertools import count
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -368,3 +369,38 @@ def _interrupted(at: RunSetup, number: int, happens: Callable[[], object]) -> It
         if decision is None:
             return
         yield decision
+
+
+@pytest.mark.parametrize("limits", [Limits(decisions=2), Limits(events=6)], ids=["decisions", "events"])
+def test_worker_is_behind_only_after_a_run_that_has_ended_at_a_limit(
+    sqlite_store: Store, limits: Limits
+) -> None:
+    at = RunSetup(sqlite_store, node("n", cpu="8"), *gang("a"), *gang("b"), *gang("c"))
+    worker = Worker(at.cluster, limits=limits)
+    assert worker.schedule_due_entities()
+    assert (at.together, worker.behind) == ([2], True)
+    assert worker.schedule_due_entities()
+    assert (at.together, worker.behind) == ([2, 1], False)
+
+
+def test_run_goes_on_until_its_time_is_over(sqlite_store: Store) -> None:
+    at = RunSetup(sqlite_store, node("n", cpu="8"), *GANGS)
+    clock = iter(range(1000, 2000))
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(cycle_worker, "time", SimpleNamespace(perf_counter=lambda: next(clock)))
+        worker = Worker(at.cluster, limits=Limits(seconds=2.5))
+        worker.schedule_due_entities()
+    assert 1 < at.together[0] < 4
+
+
+def test_worker_without_decisions_starts_bound_pods_but_schedules_none(sqlite_store: Store) -> None:
+    at = RunSetup(sqlite_store, node("n"), pod("bound", node="n"), pod("waits"))
+    Worker(at.cluster, limits=Limits(decisions=0)).settle(at.clock)
+    assert [made.phase for made in at.cluster.state.pods.values()] == ["Running", "Pending"]
+
+
+def test_single_decision_is_timed_too(sqlite_store: Store) -> None:
+    at = RunSetup(sqlite_store, node("n", cpu="8"), *gang("a"))
+    told: list[str] = []
+    Worker(at.cluster, timed=lambda attempt, _: told.append(attempt.entity)).step()
+    assert told == ["PodGroup/default/a"]

@@ -187,3 +187,20 @@ def test_observation_that_cannot_be_folded_is_refused_whole(sqlite_store):
         cluster.append_observed([event_for_manifest(node("n")), ev.NodeDeleted(key="unknown", uid="")])
 
     assert (cluster.log.head().position, cluster.state.node_records) == (0, {})
+
+
+def test_a_slow_decision_that_a_conflict_has_outdated_is_made_again_in_the_same_step(
+    sqlite_store, monkeypatch
+):
+    cluster, other = open_cluster(sqlite_store), open_cluster(sqlite_store)
+    cluster.apply([node("n", cpu="8"), node("m", cpu="2"), *gang("a")])
+    decide = cycle_worker.decide
+
+    def decide_slowly(state, now):
+        other.apply([node("n", cpu="8", unschedulable=True)])
+        return decide(state, now)
+
+    monkeypatch.setattr(cycle_worker, "decide", decide_slowly)
+
+    assert Worker(cluster, limits=Limits(seconds=0)).step()
+    assert {member.node for member in cluster.state.pods.values()} == {"m"}
