@@ -2,7 +2,9 @@
 
 A text can get into an answer, or into a cache, only from an event that the server has read or written, or
 from a State that it has loaded. Each of these is indexed before its reader gets it. So the index has all
-that an answer must hide, although it lacks the parts of the log for which nobody has asked.
+that an answer must hide, although it lacks the parts of the log for which nobody has asked. For that to hold,
+code that answers a tenant reads only through the served `Cluster` and its log, and no cache in the store
+contains messages.
 
 The manifests of a State's objects can only make more words visible. They are read when a user needs them.
 
