@@ -1,7 +1,11 @@
 """The cycle: from a State and a moment to one decision. Sources: kube-scheduler 1.37; KEP-4671."""
 
+import pytest
+from msgspec import Raw
+
 from ganger.domain import events as ev
 from ganger.domain.cycle import decide
+from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
 from ganger.domain.scheduler_version import SCHEDULER
 from ganger.domain.scheduling.decision import Decision
@@ -247,3 +251,38 @@ def test_single_pod_gets_its_devices_on_its_nominated_node_too() -> None:
     story.append(ev.PodNominated(pod="default/a", uid="uid-of-a", node="n1"))
     assert decided(story).payloads[1:] == without_nomination
     assert ev.DevicesAllocated in map(type, without_nomination)
+
+
+def gang_with_a_replacement(**gpus_of_others: list[int]) -> MemoryLog:
+    """The gang has lost a member on the node `own`. Pods of a lower priority run on the given nodes."""
+    story = MemoryLog().append(ev.SchedulerConfigured(gpu=GpuPolicy()))
+    story.add(node("full", gpu=4), node("other", gpu=8), node("own", gpu=8), group("g", 2, priority=9))
+    member = {"gpu": 4, "group": "g", "priority": 9}
+    story.add(pod("stays", node="full", **member), pod("lost", node="own", **member))
+    story.append(
+        ev.PodUpdated(key="default/lost", group="default/g", node="own", status=Raw(b'{"phase":"Failed"}'))
+    )
+    for name, sizes in gpus_of_others.items():
+        story.add(*[pod(f"{name}-{number}", gpu=gpus, node=name) for number, gpus in enumerate(sizes)])
+    return story.add(pod("replacement", **member))
+
+
+@pytest.mark.parametrize(
+    ("others", "chosen", "victims"),
+    [
+        pytest.param({"other": [4]}, "own", 0, id="although another node packs better"),
+        pytest.param({"own": [8]}, "other", 0, id="but evicts nobody if another node has room"),
+        pytest.param({"own": [2, 2, 2, 2], "other": [4, 4]}, "own", 2, id="also at the cost of more victims"),
+    ],
+)
+def test_replacement_of_a_lost_member_prefers_its_node(others: dict, chosen: str, victims: int) -> None:
+    decision = decided(gang_with_a_replacement(**others))
+    assert (decision.nodes, len(decision.victims)) == ({chosen}, victims)
+
+
+def test_replacement_of_a_lost_member_waits_for_a_pod_that_is_leaving_its_node_anyway() -> None:
+    story = gang_with_a_replacement(own=[8])
+    story.append(ev.PodUpdated(key="default/own-0", node="own", deletion=ev.Deletion(at=story.now, grace=30)))
+    decision = decided(story)
+    assert (decision.attempt.outcome, decision.victims) == ("waitingOnPreemption", frozenset())
+    assert story.append(*decision.payloads).state.pods["default/replacement"].nominated == "own"

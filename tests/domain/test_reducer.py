@@ -18,7 +18,7 @@ from ganger.domain.objects import StatusCondition
 from ganger.domain.queue.queue import ChangeKind, Lane, LastOutcome
 from ganger.domain.reducer import REDUCERS, fold
 from ganger.domain.state.state import State
-from support.objects.build import VIRTUAL_START_US, MemoryLog, event_for_manifest, group, node, pod
+from support.objects.build import VIRTUAL_START_US, MemoryLog, composite, event_for_manifest, group, node, pod
 from support.paths import REPO
 
 GANG = "PodGroup/default/g"
@@ -683,3 +683,41 @@ def test_running_pod_that_moves_to_a_group_completes_its_quorum_and_may_be_a_new
     )
     assert story.state.queue.entities[GANG].gate is None
     assert story.state.queue.last_change_position(ChangeKind.FREED) == story.state.position
+
+
+def test_state_has_the_time_of_its_last_event() -> None:
+    assert MemoryLog(node("n")).wait(5).add(node("m")).state.at == VIRTUAL_START_US + 5 * SECOND
+
+
+def test_one_event_can_change_the_status_of_a_running_pod_and_begin_its_deletion() -> None:
+    story, deletion = MemoryLog(node("n"), pod("a", node="n")), ev.Deletion(at=0, grace=30)
+    story.append(status("a", '{"phase":"Running"}', node="n", deletion=deletion))
+    assert (story.state.pods["default/a"].phase, story.state.pods["default/a"].deletion) == (
+        "Running",
+        deletion,
+    )
+
+
+@pytest.mark.parametrize(
+    "leaving",
+    [updated(pod("a", node="n")), ev.PodDeleted(key="default/a", uid="uid-of-a", node="gone")],
+    ids=["moves", "is deleted"],
+)
+def test_missing_node_is_forgotten_when_its_last_pod_leaves(leaving: ev.Payload) -> None:
+    assert MemoryLog(node("n"), pod("a", node="gone")).append(leaving).state.absent == {}
+
+
+def test_deletion_of_a_composite_does_not_delete_the_pod_group_of_the_same_name() -> None:
+    story = MemoryLog(composite("g"), group("g", 1))
+    story.append(ev.CompositePodGroupUpdated(key="default/g", deletion=ev.Deletion(at=0, grace=0)))
+    assert list(story.state.deleting_groups) == []
+
+
+def test_eviction_marks_the_groups_up_to_the_highest_that_is_disrupted_as_a_whole() -> None:
+    middle = composite("middle", parent="top", disruptionMode={"all": {}})
+    story = MemoryLog(
+        node("n"), composite("top"), middle, group("g", 1, parent="middle"), pod("g-0", group="g", node="n")
+    )
+    story.append(evicted("g-0", group="default/g"))
+    groups = (*story.state.composites.values(), *story.state.groups.values())
+    assert [found.name for found in groups if found.disruption] == ["middle", "g"]

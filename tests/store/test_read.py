@@ -7,7 +7,7 @@ from unittest.mock import Mock
 import pytest
 from sqlalchemy import event as sa_event
 
-from ganger.domain.errors import CorruptLog
+from ganger.domain.errors import CorruptLog, Expired
 from ganger.domain.events.hash_chain import GENESIS
 from ganger.store import tables
 from ganger.store.catalog import stream_names
@@ -17,6 +17,7 @@ from ganger.store.errors import DamagedEvent
 from ganger.store.log import ATTEMPT, HISTORY_PAGE, PAGE, PLACEMENT, EventLog
 from ganger.store.skipped_damage import skipping_damage
 from support.stores.drafts import draft, drafts
+from tests.store.test_pruning import prune
 
 NewLog = Callable[[], EventLog]
 
@@ -264,3 +265,13 @@ def test_only_searches_leave_out_a_damaged_event_and_only_if_they_are_told_to(lo
             assert [event.position for event in search()] == [1, 3]
     with skipping_damage(), pytest.raises(DamagedEvent):
         list(log.read())
+
+
+def test_pruned_log_is_read_from_its_start_and_not_before_although_the_rows_are_still_there(
+    log: EventLog,
+) -> None:
+    log.append(drafts(5), at=1)
+    prune(log, 3, swept=False)
+    assert [event.position for event in log.read()] == [event.position for event in log.read(3)] == [4, 5]
+    with pytest.raises(Expired):
+        list(log.read(2))

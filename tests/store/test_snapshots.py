@@ -13,6 +13,7 @@ from ganger.store.log import EventLog
 from ganger.store.snapshots import Snapshot, Snapshots
 from ganger.store.tables import events, snapshots, streams
 from support.stores.drafts import drafts
+from tests.store.test_pruning import prune
 
 NewLog = Callable[[], EventLog]
 
@@ -170,4 +171,10 @@ def test_damaged_log_keeps_its_invalid_snapshots_for_a_salvage(kept: Snapshots, 
             update(streams).where(streams.c.name == log.stream).values(damage="found by verify")
         )
     assert kept.load().snapshot is None
+    assert kept.positions() == [7]
+
+
+def test_snapshots_up_to_the_start_of_a_pruned_log_do_not_count(kept: Snapshots, log: EventLog) -> None:
+    save(kept, log, 3, 5, 7)
+    prune(log, 5, swept=False)
     assert kept.positions() == [7]

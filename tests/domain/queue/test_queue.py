@@ -651,3 +651,15 @@ def test_several_are_due_with_two_entities_that_can_be_tried() -> None:
         assert not queue.has_several_due
         queue.put(second)
         assert queue.has_several_due
+
+
+def test_replacement_goes_before_smaller_and_older_entities_of_its_priority() -> None:
+    replacement = entity("Pod/a/replacement", gpus=8, timestamp=9, is_first_in_namespace=True)
+    small, large = entity("Pod/a/small", timestamp=2), entity("Pod/a/large", gpus=1, timestamp=1)
+    assert replacement.sort_key() < small.sort_key() < large.sort_key()
+
+
+def test_change_that_wakes_is_recorded_for_attempts_that_are_not_committed_yet() -> None:
+    queue = Queue()
+    queue.record_and_wake(ChangeKind.FREED, 7)
+    assert queue.last_change_position(ChangeKind.FREED) == 7
