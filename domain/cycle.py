@@ -138,7 +138,8 @@ class _AttemptResult(msgspec.Struct, frozen=True):
 
     `bindings` are (Pod, node name) pairs, in order. `nominations` maps Pods to new nominated nodes; None
     means no change. `victims` must end before the Pods can start. `claims` are the events about volumes and
-    devices. `assumed` has the keys of the Pods that must wait for their claims.
+    devices. `assumed` has the keys of the Pods that must wait for their claims. The fields from `outcome` to
+    `skipped` become those of GroupAttempted, which describes them.
     """
 
     outcome: str
@@ -275,11 +276,12 @@ def _attempt_event(state: State, entity: Entity, now: int, result: _AttemptResul
         snapshot=state.position,
         victims=tuple(pod.key for pod in result.victims),
     )
-    # An attempt that only repeats its findings refers to the earlier event, so the log stays small. The
-    # reducer writes no conditions for it. So it may not follow a change of the entity's own Pods or groups,
-    # which may need theirs.
-    unchanged = entity.verdict is not LastOutcome.UNTRIED and entity.changed <= entity.snapshot
-    if unchanged and findings_digest(attempt) == entity.findings:
+    # An attempt that only repeats its findings refers to the earlier event, so the log stays small. But the
+    # reducer writes no conditions for such an attempt, and a new or changed Pod or group may need one. So
+    # after a change of the entity itself, the findings are logged in full.
+    has_failed_before = entity.verdict is not LastOutcome.UNTRIED
+    is_unchanged = entity.changed <= entity.snapshot
+    if has_failed_before and is_unchanged and findings_digest(attempt) == entity.findings:
         return GroupAttempted(
             at=now,
             entity=entity.name,
@@ -323,7 +325,7 @@ def _try_pod(policy: Policy, entity: Entity, now: int) -> _AttemptResult:
 
 def _refused_attempt_result(
     entity: Entity,
-    answer: PreemptionResult,
+    preemption: PreemptionResult,
     *,
     groups: tuple[GroupFinding, ...] = (),
     shapes: tuple[ShapeFinding, ...],
@@ -331,16 +333,16 @@ def _refused_attempt_result(
     claims: tuple[DevicesDeallocated, ...],
 ) -> _AttemptResult:
     pauses: tuple[PreemptionPaused, ...] = ()
-    if answer.pauses_until is not None:
-        pauses = (PreemptionPaused(entity=entity.name, until=answer.pauses_until),)
+    if preemption.pauses_until is not None:
+        pauses = (PreemptionPaused(entity=entity.name, until=preemption.pauses_until),)
     return _AttemptResult(
-        "waitingOnPreemption" if answer.waits_for_victims else "unschedulable",
+        "waitingOnPreemption" if preemption.waits_for_victims else "unschedulable",
         groups=groups,
         shapes=shapes,
         skipped=skipped,
-        nominations=answer.nominations,
-        preemption=PreemptionFinding(answer=answer.answer.value, message=answer.text),
-        victims=answer.victims,
+        nominations=preemption.nominations,
+        preemption=PreemptionFinding(answer=preemption.answer.value, message=preemption.text),
+        victims=preemption.victims,
         claims=claims,
         pauses=pauses,
     )
@@ -382,18 +384,19 @@ def _try_tree(policy: Policy, entity: Entity, tree: Tree, waiting: Sequence[Pod]
             bindings=bindings,
         ).with_reserved_claims(usage)
     # 4. The tree does not fit: find out whether it would fit after preemption.
-    answer = preempt_for_group(policy, entity, tried, partial(_retry_tree_without_victims, state, root), now)
-    if answer.fault is not None:
-        failed = tree_error_outcome(root, answer.fault)
+    retry = partial(_retry_tree_without_victims, state, root)
+    preemption = preempt_for_group(policy, entity, tried, retry, now)
+    if preemption.fault is not None:
+        failed = tree_error_outcome(root, preemption.fault)
         return _AttemptResult(
-            "error", fault=answer.fault, groups=group_findings(state, failed, None), skipped=skipped
+            "error", fault=preemption.fault, groups=group_findings(state, failed, None), skipped=skipped
         )
-    groups, shapes = group_findings(state, outcome, answer.text), shape_findings(outcome)
+    groups, shapes = group_findings(state, outcome, preemption.text), shape_findings(outcome)
     claims = _unused_claim_deallocations(state, outcome)
     refused = _refused_attempt_result(
-        entity, answer, groups=groups, shapes=shapes, skipped=skipped, claims=claims
+        entity, preemption, groups=groups, shapes=shapes, skipped=skipped, claims=claims
     )
-    return replace(refused, search_stopped=outcome.has_stopped_search or answer.search_stopped)
+    return replace(refused, search_stopped=outcome.has_stopped_search or preemption.search_stopped)
 
 
 def _unused_claim_deallocations(state: State, refused: GroupOutcome) -> tuple[DevicesDeallocated, ...]:

@@ -1,5 +1,8 @@
 """The event log of one stream: append, read, history by subject.
 
+A *stream* is the log of one cluster, and its *head* is its newest event. A *subject* names an object that an
+event concerns, such as `Pod/default/a`. Begin with `append`, `_append_locked` and `read`.
+
 An append is one transaction, which moves the stream's head. Either it locks the stream first, or it is a
 single statement that does nothing if the head has moved. So positions have no gaps, and an event never
 changes once it is committed. A read therefore needs no lock, and can use a transaction for each page. Only
@@ -120,7 +123,7 @@ class EventLog:
         self._object_ids: dict[str, int] = {}
         """A cache of the numbers under which the index has the subjects."""
         self._forgotten = 0
-        """How many ids had been pruned when that cache was begun."""
+        """How many ids prunes had deleted (`StreamRow.forgotten`) when that cache was begun."""
 
     @cached_property
     def _reader(self) -> "StreamReader":
@@ -614,7 +617,8 @@ class EventLog:
         has_pruned_ids = head.forgotten != self._forgotten  # such an object needs a new id, not a cached one
         if has_pruned_ids or len(self._object_ids) > MAX_CACHED_IDS:
             self._object_ids, self._forgotten = {}, head.forgotten
-        if len(self._object_ids) >= head.objects - head.forgotten:
+        stored_ids = head.objects - head.forgotten  # all that were ever assigned, less the pruned ones
+        if len(self._object_ids) >= stored_ids:
             return  # all ids are in memory, so any other subject is new
         named = {subject for batch in batches for draft in batch.drafts for subject in draft.subjects}
         unknown = sorted(named.difference(self._object_ids))
@@ -639,7 +643,8 @@ class EventLog:
             if not part:
                 return []
             found, last = self._reader.page_between(connection, part.start - 1, part[-1])
-            if last is None:  # else large events have filled the page before the end of the range
+            # `last` is where the page ends if large events have filled it before the end of the range.
+            if last is None:
                 last = part[-1]
             is_complete = len(found) == last - part.start + 1  # positions have no gaps
             return found if is_complete else []
@@ -691,10 +696,10 @@ class EventLog:
         """Yield the events that match a subject or type filter (empty: all), reading page by page."""
         low = min(after, MAX_POSITION)  # a user can ask for a number that the database cannot represent
         high = MAX_POSITION if until is None else min(until, MAX_POSITION)
-        left, growing = limit, _FIRST_HISTORY_PAGE
+        left, size_without_limit = limit, _FIRST_HISTORY_PAGE
         while left is None or left > 0:
-            size = min(HISTORY_PAGE, growing if left is None else left)
-            growing = 4 * size
+            size = min(HISTORY_PAGE, size_without_limit if left is None else left)
+            size_without_limit = 4 * size
             with self.store.read_transaction() as connection:
                 page, last = self._reader.matching_events(
                     connection, what, after=low, until=high, size=size, newest_first=newest_first
@@ -721,17 +726,17 @@ OpenConnection = Callable[[], AbstractContextManager["Connection"]]
 class _StoredHistory:
     """What an append looks up in the log up to `head`, to check the conditions of its batches."""
 
-    def __init__(self, log: EventLog, head: StreamRow, look: OpenConnection) -> None:
+    def __init__(self, log: EventLog, head: StreamRow, connect: OpenConnection) -> None:
         self._log = log
         self._head = head
-        self._look = look
+        self._connect = connect
 
     def find_idempotency_key(self, key: str) -> IdempotentAppend | None:
-        with self._look() as connection:
+        with self._connect() as connection:
             return self._log._reader.find_idempotency_key(connection, self._head.id, key)
 
     def events_after(self, after: int) -> Sequence[StoredEvent]:
-        with self._look() as connection:
+        with self._connect() as connection:
             found = self._log._reader.events_between(connection, after, self._head.position)
         return list(self._log._require_intact(found))
 

@@ -122,8 +122,8 @@ def history(
 ) -> Response:
     """All events and attempts of an object, or of a whole job. Deleted objects keep their history."""
     ref = find_subject(served.cluster, kind, namespace, name)
-    # A gang can be without Pods. If a job stands for it then, the answer is that job's, and says so.
-    job = find_job_for_path(request, served.cluster, ref, Purpose.HISTORY, None, ["history"])
+    # If the path names a gang without Pods, a job may stand for it. The answer is then that job's history.
+    job = find_job_for_path(request, served.cluster, ref, Purpose.HISTORY, at=None, subresources=["history"])
     if job is None:
         return _history_response(request, served.cluster, ref, query, known)
     response = _history_response(request, served.cluster, job.ref, query, known)

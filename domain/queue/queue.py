@@ -1,8 +1,8 @@
 """The scheduling queue: what is pending, in which queue state, and what is tried next.
 
-An entity is a single Pod, or the root of a group tree with all of its pending Pods. Its queue state, which
-the API calls its lane, is a function of its fields and the time (`Queue.lane_of`). So no event is needed for
-a backoff to end, and the queue can be shown for any past point in time.
+An entity is a single Pod, or the root of a group tree with all of its pending Pods. A plain gang is a tree of
+one group. Its queue state, which the API calls its lane, is a function of its fields and the time
+(`Queue.lane_of`). So no event is needed for a backoff to end, and the queue can be shown for any past time.
 
 That function alone would do to find the next entity: `_next_entity_by_search` does so. But it looks at every
 entity, and most of them can only be tried after some change. `Queue` has indexes, so that neither a
@@ -10,6 +10,15 @@ decision nor an event costs anything for entities that it does not concern.
 
 The indexes must always give the entity that the search would give. So whatever changes a field of an entity
 from outside must call `Queue.put` afterwards.
+
+Unlike in a plain queue with backoff, time alone does not bring a refused entity back. It must also be
+*woken* by a change that could help it. These words describe that:
+
+- A *position* is the number of an event in the log, so it says which of two things happened first.
+- The *snapshot* of an attempt is the position of the last event that the attempt saw.
+- A *shape* is what filters and scores read of a Pod, such as its requests and its node selector.
+- A *hint* says whether a change could help Pods of some shapes. The hints are in `state/queueing_hints.py`,
+  and call `Queue.wake`.
 
 For example, a gang is refused for lack of a node. It is in the lane `backoff` until its `due_us`, and in
 `unschedulable` from then on, however long it waits. When a suitable node is added, `woken` gets the position
@@ -50,18 +59,20 @@ _Entry: TypeAlias = tuple[_Key, int, str]
 class Lane(enum.StrEnum):
     """The queue states. The values are those of kube-scheduler's queue metrics."""
 
-    ACTIVE = "active"
-    BACKOFF = "backoff"
-    UNSCHEDULABLE = "unschedulable"
-    GATED = "gated"
-    INCOMPLETE = "incomplete"
+    ACTIVE = "active"  # it may be tried now
+    BACKOFF = "backoff"  # its last attempt has failed, and its backoff is not over
+    UNSCHEDULABLE = "unschedulable"  # its last attempt has failed, and nothing has woken it since
+    GATED = "gated"  # it may not be tried, for example because too few of its Pods exist
+    INCOMPLETE = "incomplete"  # gated because it is not declared properly: say, its group is missing
 
 
 class LastOutcome(enum.IntEnum):
     UNTRIED = 0
     """Not tried yet, or scheduled with members left over: due at once."""
     REJECTED = 1
+    """It did not fit. Comments also say "refused", and kube-scheduler says "unschedulable"."""
     ERROR = 2
+    """The attempt has failed for another reason than lack of room, or its binding has."""
     WAITING = 3
     """Rejected, but it will fit once the victims of its preemption have ended."""
 
@@ -133,8 +144,9 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
     is_pod: bool
     attempts: int = 0
     unschedulable: int = 0
+    """How many attempts it did not fit in since it was last scheduled. Its backoff grows with this."""
     errors: int = 0
-    """With `unschedulable`: how many attempts in a row ended so. Its backoff grows with these counts."""
+    """How many errors it has had in a row. Unless it is 0, its backoff grows with this instead."""
     verdict: LastOutcome = LastOutcome.UNTRIED
     wakes_on: ChangeKind = ChangeKind.OWN
     """The kind of change that could help it since its last attempt."""
@@ -159,7 +171,9 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
     # The remaining fields are ganger's own. With their defaults, the order is that of kube-scheduler.
     is_short: bool = False
     """Some of its Pods are on nodes, but fewer than its minimum. Only set where ganger schedules a real
-    cluster, or under the policy `gpu`, which alone sets the next fields (`state/gpu/waits`)."""
+    cluster, or under the policy `gpu`."""
+
+    # Only the policy `gpu` sets these (`state/gpu/waits`).
     gpus: int = 0
     """The GPUs that its pending Pods request, if small jobs go first."""
     admitted_us: int | None = None
@@ -242,7 +256,8 @@ class Queue:
 
     An entity that is gated, or that waits for a change of its own Pods, is in none of these indexes: such a
     change ends in `put`, which indexes the entity again. After a change of another object, the queueing hints
-    are asked once for each distinct WakeCondition, not for each entity.
+    are asked once for each distinct WakeCondition, not for each entity. The policy `gpu` retries most refused
+    entities by a rule of its own, so these are only in `policy_index`. A first reading can skip that.
 
     **Versions.** A heap cannot drop an entry from its middle. So `put` gives the entity a new version and
     leaves the old entry behind; an entry counts only if it has the entity's current version. Outdated entries
@@ -429,7 +444,8 @@ class Queue:
     def wake(self, wake_condition: WakeCondition, position: int, *, beyond: int = -1) -> None:
         """Schedule a retry for the entities that wait on this condition and have over `beyond` Pods.
 
-        A hint can spare the smaller ones: more room on a node is no help to a gang that fitted there before.
+        If a node had room for 4 such Pods before the change, more room there cannot help a gang of 4 or
+        fewer. The hint then passes `beyond=4`. By default, all are woken.
         """
         by_size = self._waiting_for_change[wake_condition.change_kind][wake_condition]
         woken_sizes = [pods for pods in by_size if pods > beyond]

@@ -37,10 +37,11 @@ class UnfitMembers(msgspec.Struct):
 
 
 class LeafResult(msgspec.Struct):
-    """The result for a PodGroup. `text` is its message without the part about preemption; empty on success.
+    """The result for a PodGroup, which is a leaf of its tree of groups.
 
-    `placed` are members with the rows of their nodes, in the order of the cycle; after a refusal they are not
-    assumed any more. `untried` are the members that were not reached.
+    `text` is its message without the part about preemption; empty on success. `placed` are members with the
+    rows of their nodes in the node table, in the order of the cycle; after a refusal they are not assumed any
+    more. `untried` are the members that were not reached.
     """
 
     succeeded: bool
@@ -85,11 +86,11 @@ def try_pod_group(
         end = _end_of_run(members, start, shape)
         if most is not None:
             end = min(end, start + most - len(result.placed))
-        tried = _try_members_of_shape(usage, members[start:end], shape, minimum, needed, result)
+        failed_after = _try_members_of_shape(usage, members[start:end], shape, minimum, needed, result)
         # 4. If the gang has failed, forget all assumed members: a part of a gang would only block nodes.
-        if tried is not None:
+        if failed_after is not None:
             result.text = _refusal_text(result, minimum, needed)
-            result.untried = [pod for pod, _ in members[start + tried :]]
+            result.untried = [pod for pod, _ in members[start + failed_after :]]
             _undo_placements(usage, members, result)
             return result
         start = end

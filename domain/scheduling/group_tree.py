@@ -336,13 +336,24 @@ def _try_leader_subgroups(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
         outcome = _schedule_group(subgroup, usage, alone=True)
         if not outcome.succeeded:
             unassume_placed_pods(placed, usage)
-            leader = subgroup.members[0][0]
-            misfits = [_blame_misfit_on_leader_pod(each, subgroup) for each in outcome.misfits[-1:]]
-            untried = [pod for pod, _ in branch.members if not (misfits and pod is leader)]
-            tried = branch._replace(group=subgroup.group) if outcome.placements else branch
-            return replace(outcome, branch=tried, placed=[], misfits=misfits, untried=untried)
+            return _refusal_of_leader_subgroup(branch, subgroup, outcome)
         placed += outcome.placed
     return GroupOutcome(branch, GroupStatus.SUCCESS, scheduled=branch.bound + len(placed), placed=placed)
+
+
+def _refusal_of_leader_subgroup(
+    branch: GroupToTry, subgroup: GroupToTry, outcome: GroupOutcome
+) -> GroupOutcome:
+    """Turn the `outcome` of a failed subgroup into that of its whole PodGroup, without the stand-ins."""
+    leader, _ = subgroup.members[0]
+    misfits = []
+    untried = [pod for pod, _ in branch.members]
+    if outcome.misfits:
+        misfits = [_blame_misfit_on_leader_pod(outcome.misfits[-1], subgroup)]
+        untried = [pod for pod in untried if pod is not leader]
+    if outcome.placements:  # these are domains of the subgroup's topology key, which the PodGroup may lack
+        branch = branch._replace(group=subgroup.group)
+    return replace(outcome, branch=branch, placed=[], misfits=misfits, untried=untried)
 
 
 def _blame_misfit_on_leader_pod(misfit: UnfitMembers, subgroup: GroupToTry) -> UnfitMembers:

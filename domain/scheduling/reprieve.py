@@ -75,16 +75,23 @@ def _pods_with_volumes(usage: NodeUsage, units: Iterable[DisruptionUnit]) -> lis
 def _count_by_shape_and_row(
     state: State, usage: NodeUsage, units: Iterable[DisruptionUnit], *, rules: bool
 ) -> list[tuple[PodShape, Counter[int]]]:
+    """Return the shapes of the units' Pods, each with how many such Pods are on each node, by its row.
+
+    With `rules`, a shape includes what rules about other Pods see of it, such as that it is terminating.
+    """
     rows = usage.columns.row
     alike: dict[SchedulingSpec | tuple[SchedulingSpec, bool], list[Pod]] = {}
     for unit in units:
         for pod in unit.pods:
             if pod.node in rows:
-                alike.setdefault((pod.spec, pod.deletion is None) if rules else pod.spec, []).append(pod)
-    return [
-        (current_shape(state, pods[0], rules=rules), Counter([rows[str(pod.node)] for pod in pods]))
-        for pods in alike.values()
-    ]
+                likeness = (pod.spec, pod.deletion is None) if rules else pod.spec
+                alike.setdefault(likeness, []).append(pod)
+    counted = []
+    for pods in alike.values():
+        shape = current_shape(state, pods[0], rules=rules)
+        pods_by_row = Counter([rows[str(pod.node)] for pod in pods])
+        counted.append((shape, pods_by_row))
+    return counted
 
 
 class PreemptorNodes:

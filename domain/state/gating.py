@@ -56,8 +56,8 @@ def gate_of_group(
     # 3. The gang requires a topology that ganger cannot honour. To start it anyway would break that rule.
     if text := topology_refusal_message(state, root):
         return QueueGate(Lane.INCOMPLETE, OWN_PLUGIN, text)
-    # Members that wait for another scheduler do not count below, so the gang could wait in silence for ever.
-    # Without a gate, its attempt fails, and reports that the Pods name different schedulers.
+    # An exception: a gang with members that name another scheduler passes. They would not count in check 4,
+    # so it could be gated in silence for ever. Its attempt fails, and reports the different schedulers.
     if has_rules_of_ganger_schedule(state, root) and state.other_schedulers_pods(root):
         return None
     # 4. Too few Pods exist for a quorum. The policy `gpu` also counts followers that do not exist yet, since

@@ -217,12 +217,17 @@ def simulate_repeated_refusal(
 
 
 def _requeue(state: State, entity: Entity, at: int, asks: RefusedRequest, queued: int) -> None:
-    """Put an entity back into the queue, after a failed attempt with a backoff based on its Pod count."""
-    if entity.verdict is not LastOutcome.UNTRIED:
+    """Put an entity back into the queue after an attempt at the time `at`, with a backoff if that failed.
+
+    The backoff depends on `queued`, the number of Pods that return to the queue.
+    """
+    has_failed = entity.verdict is not LastOutcome.UNTRIED  # a success resets the verdict
+    if has_failed:
         keeps_its_wait = state.gpu.policy is not None and entity.rejected
         if not keeps_its_wait:
             entity.timestamp = at
-        entity.due_us = entity_backoff_end(state, at, entity.errors or entity.unschedulable, queued)
+        failures = entity.errors if entity.errors else entity.unschedulable  # a rejection resets `errors`
+        entity.due_us = entity_backoff_end(state, at, failures, queued)
         if entity.is_short and entity.rejected and not state.queue.by_clock:
             entity.due_us = at  # no backoff, so that a gang below its minimum gets freed capacity first
     # Hints were not asked for this entity during the attempt: any change since the snapshot counts.

@@ -137,7 +137,8 @@ def to_history_entries(
     callback `event_at` reads the event at a log position. `cluster` is used to look up preemptors, the
     reasons of a gang's members, and the object's version before `events`.
 
-    A page begins anywhere, so an `Outline` must know each earlier event that a description depends on.
+    Some descriptions depend on earlier events, and a page can begin anywhere. So whoever adds such a
+    description must make `outlines.Outline` know the events that it depends on.
     """
     # Many repeated attempts refer to the same earlier attempt, so that is read only once.
     findings_at = cache(lambda position: require_attempt_payload(event_at(position)))

@@ -2,7 +2,8 @@
 
 Decisions are deterministic. So the batch of each attempt must be the same byte for byte when it is decided
 again, on the State of its snapshot and at the recorded time. No event between snapshot and commit may make
-the decision invalid. Advice is made again, too, and counts as an attempt.
+the decision invalid. Advice, which is what ganger would have decided in a recorded cluster, is made again,
+too, and counts as an attempt.
 
 The replay folds the log from its beginning, and checks the hash chain on the way. At each attempt, it decides
 again, and then expects the events of that decision, one by one. It stops at the first difference, since every
@@ -75,7 +76,7 @@ DECISION_TYPES = frozenset(
         ClaimReserved,
     )
 )
-"""Types of events that only occur after an attempt, in its batch."""
+"""Types of events that follow an attempt, in its batch. Only PodNominated can also occur without one."""
 _encode = msgspec.json.Encoder().encode
 
 
@@ -149,8 +150,11 @@ class Replay:
 
         self._events = 0
         self._attempts = 0
+        """How many decisions were made again."""
         self._unseen = 0
+        """How many could not be, since they saw a State from before the log's beginning."""
         self._elsewhere: Counter[str] = Counter()
+        """How many were made by programs with other scheduling rules, by the program."""
 
     def events(self) -> Iterator[NextEvent]:
         """Yield each event after it was compared, and before it is folded. Stop at the first divergence."""

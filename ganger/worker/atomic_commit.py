@@ -1,6 +1,11 @@
 """The atomic commit: a decision, a request or an observation is appended as one batch, or not at all.
 
-A write stores its events in the log, and folds them into the State. Listeners are called after both.
+A write stores its events in the log, and folds them into the State. Listeners are called after both. Read
+`commit` first. What makes it atomic is the one transaction of `EventLog.append`. The calls that lend, offer
+or take back the lock only keep readers from waiting, and a first reading can skip them.
+
+There are three locks. The lock on the log is the store's, and excludes other processes. `lock` guards this
+process's State. `write_turn` is taken before `lock`, and lets its owner lend `lock` to readers.
 
 **Which comes first.** To fold first keeps an event that cannot be folded out of the log. But it puts the
 State ahead of the log, and a fold cannot be undone. So if the write fails, or a reader cannot wait for it,
@@ -20,9 +25,9 @@ write folds first only if it has to:
 **Other processes.** A write is made from a State, which their events make outdated. `write_in_turn` makes
 sure that a writer gets a State that is up to date, however fast they write.
 
-**Other threads.** `lock` guards the State, and a store can keep a write waiting for a long time. So a writer
-that has the `write_turn` offers `lock` to readers while it waits (`lending_lock.py`). A reader can do three
-things, for which the writer checks when it has the lock back:
+**Other threads.** A store can keep a write waiting for a long time. So a writer that has the `write_turn`
+offers `lock` to readers while it waits (`lending_lock.py`). A reader can do three things, for which the
+writer checks when it has the lock back:
 
 - It folds what the log has, so `position` grows.
 - It drops a State that is ahead of the log, so `_state` is another object. The next `refresh` then reads the
@@ -58,14 +63,14 @@ Result = TypeVar("Result")
 
 LOCKED_WRITES: Final = 64
 """After another process was faster, this one locks the log before each write, until so many writes in a row
-have found no new events. To lose a write costs more than the lock."""
-
+have found no new events. To do the work of a write again costs more than the lock."""
 
 LEND_AFTER_S: Final = 0.05
 """A write that has been in the store for longer lets readers pass."""
 
 LEND_LATE_S: Final = 1.0
-"""The same, if readers are costly: they would drop the State, or have made the last try fail."""
+"""Replaces `LEND_AFTER_S` where lending is costly: a reader would have to drop a State that is ahead of the
+log, or a reader did not give the lock back in time for the last try."""
 
 TAKE_BACK_S: Final = 0.5
 """How long a writer keeps the log locked while it waits for a reader, which may need its connection."""
@@ -222,7 +227,8 @@ class CommittingLog(FoldedLog):
         """Append what was observed in a real cluster as one batch, which may be empty.
 
         `listing=True` means that more objects of one LIST call follow, which defers snapshots. Raises
-        Unfoldable, and writes nothing, if an event cannot be applied to the State. `writers` are by index.
+        Unfoldable, and writes nothing, if an event cannot be applied to the State. `writers` maps the index
+        of a payload to those who wrote its fields.
         """
         drafts = [
             encode_event_for_append(payload, actor=OBSERVER, writers=writers.get(index))
@@ -349,10 +355,10 @@ class CommittingLog(FoldedLog):
         self, log: EventLog, position: int, payloads: Sequence[Payload], first: int, at: int
     ) -> list[Event]:
         """Fold the events that were made at `position` and just appended to `log`, without reading them."""
-        if first != position + 1:  # others came first, so the log may have given these a later time
-            return self.refresh()
-        if self.log is not log or self.position != position:  # a reader has found them lost, or folded them
-            return self.refresh()
+        if first != position + 1:
+            return self.refresh()  # other events came first, and must be read and folded before these
+        if self.log is not log or self.position != position:
+            return self.refresh()  # meanwhile, a reader has found that the store went back, or folded them
         events = _numbered_events(payloads, first, at)
         self._fold_and_publish(events)
         return events

@@ -31,6 +31,7 @@ if TYPE_CHECKING:
 Listener = Callable[[State, Sequence[Event]], None]
 
 _SPARE_STEPS: Final = 10_000
+"""The steps that a cluster may take to settle, however few Pods it has."""
 
 
 class Schedulable(Protocol):
@@ -39,6 +40,7 @@ class Schedulable(Protocol):
     clock: Clock
     write_turn: FairLock
     jumps: int
+    """Grows when the State was replaced, since the log was pruned or the store went back."""
 
     @property
     def lock(self) -> FairLock: ...
@@ -142,8 +144,8 @@ class Decider:
         try:
             return self.cluster.write_in_turn(lambda: self._commit_due_decisions(first, began))
         except (PositionConflict, CommitConflict):
-            # The store ends a lock if a decision takes too long, and would end the next lock, too. Such a
-            # decision can only be committed without a lock.
+            # The lock on the log was lost: PostgreSQL ends a transaction that idles during a long decision.
+            # A second try under a lock would end the same way, so this one decides without a lock.
             self.cluster.refresh()
             if (decision := decide(self.cluster.state, self.cluster.clock.now())) is not None:
                 self._commit_if_still_valid(decision, began)
@@ -155,7 +157,8 @@ class Decider:
         first = made if made.snapshot == state.position else decide(state, self.cluster.clock.now())
         if first is None:
             return False
-        # A run saves syncs of the disk, but costs the State if it fails. With one decision, it saves nothing.
+        # A run of decisions in one transaction saves syncs of the disk. But it is folded before its commit,
+        # so the State must be loaded again if that fails. For one decision, that risk has no gain.
         if self.limits.decisions == 1 or not state.queue.has_several_due:
             self._commit_one_decision(first, began)
             return True
@@ -304,7 +307,9 @@ class Worker(Decider):
             due, progress = self.next_due(), self.next_progress_time()
             if due is None or progress is None:
                 return
-            if due < progress:  # a timeout repeats for as long as another Pod runs, which is no livelock
+            # If only a binding timeout is due next, the count begins again. Such a timeout repeats for as
+            # long as another Pod runs, which is no livelock.
+            if due < progress:
                 steps = count_steps_until_livelock(self.cluster.state)
             clock.advance_to(due)
 

@@ -91,9 +91,14 @@ def _compile_list(node: Expr, operands: Sequence[Closure]) -> Closure:
 
 
 def _compile_map(node: Expr, operands: Sequence[Closure]) -> Closure:
-    pairs = list(
-        zip(operands[::2], map(_wrap_result_in_optional, node.operands[1::2], operands[1::2]), strict=True)
-    )
+    """Compile a map literal, whose operands are its keys and values in turn.
+
+    An entry `?key: value` is left out if its value is an empty optional. All other values are wrapped in an
+    optional, so that one test serves for every entry.
+    """
+    keys = operands[::2]
+    optional_values = map(_wrap_result_in_optional, node.operands[1::2], operands[1::2])
+    pairs = list(zip(keys, optional_values, strict=True))
 
     def build_map(run: CelRun) -> Value:
         found = {checked_map_key(key(run)): item(run) for key, item in pairs}

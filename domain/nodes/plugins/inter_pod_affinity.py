@@ -65,8 +65,10 @@ class InterPodAffinity(TopologyFilter, TopologyScore):
         )
 
     def exclude_refused_nodes(self, nodes: Mask, counts: TopologyCounts) -> None:
+        """Clear in the mask `nodes` those that fail the Pod's affinity, or anybody's anti-affinity."""
         if counts.needed:
             nodes &= _nodes_meeting_affinity(counts, len(nodes))
+        # A node's domain must have no Pod that this Pod avoids, and no Pod that avoids (repels) this Pod.
         for tally in (*counts.avoided, *counts.repelled.values()):
             nodes &= tally.by_node <= 0
 

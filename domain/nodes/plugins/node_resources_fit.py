@@ -43,7 +43,9 @@ class NodeResourcesFit(UsageFilter, UsageScore):
             return True
         for resource, amount in shape.requests:
             has = int(allocatable.get(resource, 0))
-            if has < int(amount) and (has or resource not in shape.from_devices):
+            if has == 0 and resource in shape.from_devices:
+                continue  # on a node that does not advertise the resource, a DeviceClass may provide it
+            if has < int(amount):
                 return True
         return False
 

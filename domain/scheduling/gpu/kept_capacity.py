@@ -267,15 +267,16 @@ def _jobs_expecting_pods(state: State) -> list[_ExpectingJob]:
     return state.cached(_jobs_expecting_pods, state.position, list_jobs)
 
 
-def _services_expecting_pods(state: State, of_gangs: set[str]) -> Iterator[_ExpectingJob]:
-    """Yield the services with lost replicas, leaving out the replicas that a gang already expects."""
+def _services_expecting_pods(state: State, lost_by_gangs: set[str]) -> Iterator[_ExpectingJob]:
+    """Yield the services with lost replicas, leaving out the Pods whose keys are in `lost_by_gangs`."""
     for service, lost in sorted(state.gpu.lost_replicas.items()):
-        if vacancies := [each for each in lost if each.pod not in of_gangs]:
-            names = {
-                state.entity_name(state.pods[key]) for key in bound_and_pending_replicas(state, service)[1]
-            }
-            priority = max(each.priority for each in vacancies)
-            yield _ExpectingJob(service, priority, vacancies, successors=tuple(sorted(names)))
+        vacancies = [vacancy for vacancy in lost if vacancy.pod not in lost_by_gangs]
+        if not vacancies:
+            continue
+        _bound, pending = bound_and_pending_replicas(state, service)
+        pending_entities = {state.entity_name(state.pods[key]) for key in pending}
+        priority = max(vacancy.priority for vacancy in vacancies)
+        yield _ExpectingJob(service, priority, vacancies, successors=tuple(sorted(pending_entities)))
 
 
 def _gangs_expecting_pods(state: State) -> Iterator[_ExpectingJob]:

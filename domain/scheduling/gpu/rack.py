@@ -72,11 +72,15 @@ def affinity_topology_key(state: State, group: Group) -> str | None:
 
 
 def topology_labels_down_to(state: State, preference: TopologyDomainRequest) -> tuple[str, ...]:
-    """Return the level labels, from widest to preferred, of the first Topology with the preferred level."""
+    """Return the node labels of a topology's levels, from the widest down to the preferred level.
+
+    If a Topology has the levels zone, rack and host, a preference for a rack gives the labels of zone and
+    rack. The first Topology with that level counts. If none has it, the preferred label stands alone.
+    """
     for levels in _levels_of_topologies(state, preference.topology):
-        for at, level in enumerate(levels):
+        for depth, level in enumerate(levels, start=1):
             if preference.key in (level.node_label, level.alias):
-                return tuple(each.node_label for each in levels[: at + 1])
+                return tuple(each.node_label for each in levels[:depth])
     return (preference.key,)
 
 

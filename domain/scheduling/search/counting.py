@@ -26,11 +26,16 @@ class _Counts(NamedTuple):
 
 
 def likeness_of(need: PlacementNeed, kind_of: Callable[[str], int]) -> Hashable:
-    """Return a value that is equal for twins: groups that need the same."""
+    """Return a value that is equal for twins: groups that need the same, whatever their names and order.
+
+    `kind_of` maps the key of a Pod to a number that interchangeable Pods share.
+    """
     members = Counter((kind_of(pod.key), pod.key in need.required) for pod, _ in need.members)
     children = Counter(likeness_of(child, kind_of) for child in need.children)
-    pinned = frozenset(each.labels.get(str(need.key)) for each in need.running)
-    return need.needed, need.key, pinned, frozenset(members.items()), frozenset(children.items())
+    topology_key = need.key
+    # Running members tie a group to their topology domain, so groups that run in different ones are no twins.
+    running_in = frozenset(member.labels.get(str(topology_key)) for member in need.running)
+    return need.needed, topology_key, running_in, frozenset(members.items()), frozenset(children.items())
 
 
 class Counting:
@@ -38,13 +43,18 @@ class Counting:
 
     def __init__(self, root: PlacementNeed, pods: PodKinds, steps: Steps) -> None:
         self._pods, self._steps = pods, steps
-        numbers: dict[Hashable, int] = {}
-        self.twin_numbers = {
-            each.subject: numbers.setdefault(likeness_of(each, pods.number_of.__getitem__), len(numbers))
-            for each in root.self_and_descendants()
-        }
+        self.twin_numbers: dict[str, int] = {}
+        """By the subject of each group."""
+        number_of_likeness: dict[Hashable, int] = {}
+        for need in root.self_and_descendants():
+            likeness = likeness_of(need, pods.number_of.__getitem__)
+            if likeness not in number_of_likeness:
+                number_of_likeness[likeness] = len(number_of_likeness)
+            self.twin_numbers[need.subject] = number_of_likeness[likeness]
         self._areas: dict[Hashable, list[tuple[Area, int]]] = {}
+        """The results of `areas_with_room`, by twin number and enclosing area."""
         self._counts: dict[int, _Counts] = {}
+        """The results of `_counts_of`, by twin number."""
 
     def kinds_of(self, need: PlacementNeed) -> list[int]:
         """Return the kinds of Pod that can make up a PodGroup's minimum."""

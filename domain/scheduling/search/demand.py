@@ -79,8 +79,11 @@ def split_members(need: PlacementNeed) -> MemberChoice:
 
 def narrow_choice(need: PlacementNeed, pods: PodKinds) -> MemberChoice:
     """Like `split_members`, but where it makes no difference which members are chosen, take the first."""
-    required, others, needed = choice = split_members(need)
-    has_choice = 0 < needed < len(others) and len({pods.number_of[pod.key] for pod, _ in others}) > 1
-    return (
-        choice if has_choice or needed > len(others) else MemberChoice([*required, *others[:needed]], [], 0)
-    )
+    choice = split_members(need)
+    required, others, needed = choice
+    if needed > len(others):
+        return choice  # it has too few members, which the result must still show
+    needs_some_but_not_all = 0 < needed < len(others)
+    if needs_some_but_not_all and len({pods.number_of[pod.key] for pod, _ in others}) > 1:
+        return choice  # they are of several kinds, so it matters which are chosen
+    return MemberChoice(certain=[*required, *others[:needed]], others=[], needed=0)

@@ -89,8 +89,13 @@ def _follow_mix(mix: Sequence[Share], nodes: Numbers, combinations: int) -> Numb
 
 
 def _share_of(nodes: Numbers, share: int) -> Numbers:
-    """Return a share of each count. What is lost by rounding one count is carried over to the next."""
-    return np.diff((np.cumsum(nodes) * share + _WHOLE // 2 - 1) // _WHOLE, prepend=0)
+    """Return the fraction `share / _WHOLE` of each count, in whole numbers.
+
+    It rounds the running totals, so what is lost by rounding one count is carried over to the next.
+    """
+    just_under_half = _WHOLE // 2 - 1  # rounds to the nearest number, and an exact half down
+    rounded_totals = (np.cumsum(nodes) * share + just_under_half) // _WHOLE
+    return np.diff(rounded_totals, prepend=0)
 
 
 def _place_members(demand: Demand, kinds: Sequence[NodeKind], taken: Numbers, pods: PodKinds) -> Placement:

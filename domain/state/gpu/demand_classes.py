@@ -7,8 +7,9 @@ Where that rounded demand cannot be met, no demand of the class can.
     class ──▶ demand ──▶ part ──▶ bucket of entities
     class ──▶ part ──▶ the head of each of those buckets
 
-Within a part, the order of the queue is the order of age. With the heads, a part can be read in that order
-without a look at the demands that come later.
+A *part* is a `QueuePartition`: within it, the order of the queue is the order of age. A *bucket* has the
+entities of one part with one exact demand, and its *head* is the first of them. With the heads, a part can be
+read in the order of the queue without a look at the demands that come later.
 """
 
 from bisect import bisect_left, insort

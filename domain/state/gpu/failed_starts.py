@@ -2,6 +2,9 @@
 
 The first reason counts, until the gang has its minimum with confirmed bindings or begins anew. So a running
 gang that loses a Pod, or whose minimum is raised, is not short by a binding, even if a binding fails later.
+
+`GpuPolicyState.short_by_binding` has the time of the failed binding, or None for another reason. By default,
+only a gang with such a time is released (`scheduling/gpu/release`), since ganger has caused its harm.
 """
 
 from ganger.domain.objects import Group

@@ -1,6 +1,8 @@
 """The reducers for the part of a State that belongs to the policy `gpu`.
 
-Holds are folded here. `scheduling/gpu/holds` decides them.
+Under that policy, every event goes through `reduce_with_gpu_policy`. It calls the event's usual reducer, and
+updates the policy's records from what has changed. The modules beside this one have one kind of record each.
+Holds are folded here, and `scheduling/gpu/holds` decides them.
 """
 
 from collections.abc import Callable, Mapping
@@ -88,7 +90,8 @@ def reduce_with_gpu_policy(
     elif (gpu.jobs or gpu.failures) and isinstance(payload, ev.ObjectObserved | ev.ObjectGone):
         job_records.drop_records_of_ended_jobs(state, payload)
     if gpu.ahead:
-        _reorder_returning_pods(state, f"Pod/{key}", position, at, is_new=before is None)
+        changed = None if key is None else f"Pod/{key}"
+        _reorder_returning_pods(state, changed, position, at, is_new=before is None)
     # 4. Update the other records. They can end without an event of their own, so they are checked after each.
     if gpu.holds:
         _drop_ended_holds(state, payload, at)
@@ -111,10 +114,13 @@ def reduce_with_gpu_policy(
         pauses.drop_ended_pauses(state)
 
 
-def _reorder_returning_pods(state: State, changed: str, position: int, at: int, *, is_new: bool) -> None:
+def _reorder_returning_pods(
+    state: State, changed: str | None, position: int, at: int, *, is_new: bool
+) -> None:
     """Give a new Pod that replaces a lost Pod an earlier queue position.
 
-    An hour after the loss, such Pods lose that advantage, but their waiting time still counts.
+    `changed` is the subject of the event's Pod, if it has one. An hour after the loss, such Pods lose that
+    advantage, but their waiting time still counts.
     """
     ahead, entities = state.gpu.ahead, state.queue.entities
     moved = []
@@ -124,7 +130,7 @@ def _reorder_returning_pods(state: State, changed: str, position: int, at: int, 
         moved = sorted(name for name, (end, _) in ahead.items() if end <= at)
         for name in moved:
             del ahead[name]
-    if changed in ahead:
+    if changed is not None and changed in ahead:
         # A Pod whose binding is open keeps its place, since it is pending again if the binding fails.
         if changed not in entities and not job_records.is_being_bound(state, changed):
             del ahead[changed]
@@ -203,10 +209,10 @@ def rebuild_gpu_policy_state(state: State, at: int) -> None:
     refresh_all_vacancies(state, at)
 
 
-def _drop_ended_holds(state: State, after: ev.Payload, at: int) -> None:
-    """Drop the node reservations of gangs that have started, are preempting, are gated or are gone.
+def _drop_ended_holds(state: State, payload: ev.Payload, at: int) -> None:
+    """Drop the holds of gangs that have started, are preempting, have had an error, are gated or are gone.
 
-    No event marks that. If a scheduling attempt ended the reservation, record the time for the gang's
+    No event marks that. If `payload` is an attempt and has ended a hold, record the time for the gang's
     namespace, so that the fair order can give other namespaces their turn.
     """
     gpu = state.gpu
@@ -216,7 +222,7 @@ def _drop_ended_holds(state: State, after: ev.Payload, at: int) -> None:
             continue
         del gpu.holds[name]
         is_fair = gpu.policy is not None and gpu.policy.order == FAIR
-        if is_fair and entity is not None and isinstance(after, ev.GroupAttempted):
+        if is_fair and entity is not None and isinstance(payload, ev.GroupAttempted):
             # A turn only orders the namespaces that wait, so the others are forgotten.
             waiting = gpu.backlog.ungated.lines
             gpu.turns = {
@@ -231,9 +237,8 @@ def _count_hold_bypasses(state: State, pod: Pod, node: str, *, has_come: bool) -
     The record is cleared when a Pod without higher priority leaves the node: the gang has then made progress.
     """
     holds, root = state.gpu.holds, state.group_of(state.entity_name(pod))
-    priority = (
-        pod.spec.priority if root is None else root.priority
-    )  # a member counts with its gang's priority
+    # A member counts with its gang's priority.
+    priority = pod.spec.priority if root is None else root.priority
     for name, held in holds.items():
         holder = state.queue.entities.get(name)
         if holder is None or all(room.node != node for room in held.room):

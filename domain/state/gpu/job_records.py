@@ -3,9 +3,13 @@
 A job is a gang, or else the Job or the service of single Pods. It has a record only while the log shows an
 owner that wants Pods. So each run of a CronJob is a new job, and a suspension ends the record.
 
-A job that loses a Pod *returns* for an hour: its new Pods keep its wait and its place. Only a proper run
-earns another hour, or pays for an eviction. So a job that always crashes gets one hour, and its pauses grow.
-A job that is evicted keeps its wait in any case, since that idles no node.
+A job that loses a Pod *returns* for an hour: its new Pods keep its wait, and so its place in the queue. A job
+that is evicted keeps its wait even after that hour, since that idles no node.
+
+A *proper run* is a run of ten minutes, or a Pod that succeeds. Only after a proper run does a loss begin
+another hour. A proper run also *pays* for the evictions by which the job got its nodes: if it loses a Pod
+sooner, it has evicted in vain, and its next preemption pauses (`pauses`). So a job that always crashes gets
+one hour, and its pauses grow.
 """
 
 from collections import Counter
@@ -27,7 +31,7 @@ from ganger.domain.state.wanted_pods import controller_of, failed_pod_count, ope
 
 RETURN_US: Final = 3600 * SECOND
 PROPER_RUN_US: Final = 600 * SECOND
-"""The run time after which a start counts as successful: as long as nodes are kept in a backoff."""
+"""The length of a proper run. It equals the Job controller's longest backoff, during which nodes are kept."""
 
 # Source: Kubernetes 1.34, DefaultJobPodFailureBackOff and MaxJobPodFailureBackOff of the Job controller.
 _FIRST_BACKOFF_US: Final = 10 * SECOND
@@ -195,9 +199,8 @@ def _job_record_after_start(
 ) -> JobRecord:
     """Return the job's record, updated for a start. `is_whole` says whether the gang got its minimum."""
     pause = state.gpu.setbacks.preemptions.get(state.entity_name(pod))
-    if (
-        pause is not None and pause.victims
-    ):  # a start does not pay for these evictions, only a proper run does
+    if pause is not None and pause.victims:
+        # A start does not pay for these evictions, only a proper run does.
         record = replace(record, unpaid=pause, pause=None)
     elif pause is not None:  # it has evicted nothing for this start, so its pause applies to its further Pods
         record = replace(record, pause=pause)
@@ -233,9 +236,8 @@ def _record_pod_end(state: State, before: PodBeforeEvent, pod: Pod, at: int) -> 
     if (record := _get_or_create_record(state, before)) is None:
         return
     if (name := dict(pod.labels).get(JOB_NAME)) is not None:  # a Job counts a deleted Pod as failed, too
-        record = replace(
-            record, failures=_take_earlier_failures(state, record, f"Job/{pod.namespace}/{name}") + 1
-        )
+        earlier_failures = _take_earlier_failures(state, record, f"Job/{pod.namespace}/{name}")
+        record = replace(record, failures=earlier_failures + 1)
     # A pending Pod had no place, and a released gang begins as a new job.
     if before.node is not None and not record.is_released:
         if pod.group is not None and record.starting_wait_us is not None:
@@ -337,8 +339,8 @@ def carried_over_wait(state: State, entity: Entity, newest: Pod) -> int:
     if not (record.is_disrupted or is_in_return_window(record, newest.created_us)):
         return 0
     # A Pod that was pending at that start has its own wait, which must not count twice.
-    counted = max(record.started_us - newest.created_us, 0)
-    return max(record.waited_us - counted, 0)
+    own_wait_before_start = max(record.started_us - newest.created_us, 0)
+    return max(record.waited_us - own_wait_before_start, 0)
 
 
 def goes_first_in_namespace(state: State, entity: Entity) -> bool:

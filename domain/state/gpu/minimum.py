@@ -83,9 +83,8 @@ def irreplaceable_members(state: State, group: Group) -> frozenset[str]:
     alone = {pod.key for pod in pods if templates[_template_key(pod)] == 1}  # such as a launcher
     with_index_zero = {pod.key for pod in pods if _is_index_zero(pod)}
     for more in (alone, with_index_zero):
-        if (
-            len(needed | more) <= group.min_count
-        ):  # the gang has not asked for these, so they raise no minimum
+        # The gang has not asked for these, so they must not raise its minimum.
+        if len(needed | more) <= group.min_count:
             needed |= more
     return frozenset(needed)
 

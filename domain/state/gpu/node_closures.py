@@ -1,7 +1,9 @@
 """The closing of nodes to new Pods after device errors.
 
-Only device errors close a node to other jobs than the one that it has refused, and only to other namespaces
-if two namespaces have had them: a tenant can cause such errors itself.
+Other refusals count only for the job that was refused (`refusals`). But if a kubelet cannot allocate devices
+for three jobs, its node is closed for a while. A tenant can cause such errors itself, so the node is closed
+only to that namespace, unless a second namespace has had them too. When the time is over, one Pod, the
+*probe*, tests the node. If it is admitted, the node is open again. If it fails, the time doubles.
 """
 
 from typing import Final
@@ -70,9 +72,15 @@ def track_probe_pod(state: State, pod: Pod, position: int, *, was_placed: bool, 
 
 
 def reopen_changed_node(state: State, node: str, at: int, *, forgets: bool) -> None:
-    """Let one job test a closed node that may have been repaired; drop the record of a deleted node."""
+    """Let one job test a closed node that may have been repaired; drop the record of a deleted node.
+
+    With `forgets`, as after an uncordon, the doubling of its closures begins anew.
+    """
     by_node = state.gpu.setbacks.device_errors
-    if (errors := by_node.pop(node, None)) is not None and node in state.nodes:
-        # The doubling begins anew, but not at 0: that would open the node before a job has tried it.
-        times = min(errors.times, 1) if forgets else errors.times
-        by_node[node] = replace(errors, times=times, until_us=min(errors.until_us, at))
+    errors = by_node.pop(node, None)
+    if errors is None or node not in state.nodes:
+        return
+    times = errors.times
+    if forgets:
+        times = min(times, 1)  # not 0, which would open the node before a job has tested it
+    by_node[node] = replace(errors, times=times, until_us=min(errors.until_us, at))

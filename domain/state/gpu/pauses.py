@@ -1,4 +1,12 @@
-"""Paused preemptions and holds. A decision begins a pause. When the entity starts, its job remembers it."""
+"""The records of pauses: times in which an entity may not preempt, or may not hold nodes.
+
+A preemptor pauses if it has lost the capacity that its victims freed, or else it would evict again and again.
+A hold pauses if higher priorities keep taking its nodes. `scheduling/gpu/preemption_pauses` and
+`scheduling/gpu/holds` decide that, and log an event. This module folds it, and tracks the victims.
+
+These records end with the entity. So when a preemptor starts, its job takes over its record (`job_records`),
+and gives it to the job's next Pods if no proper run has followed.
+"""
 
 from msgspec.structs import replace
 

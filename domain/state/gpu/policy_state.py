@@ -1,4 +1,8 @@
-"""The data of the policy `gpu` in a State. Under another policy, only the indexes are filled."""
+"""The data of the policy `gpu` in a State. The package's docstring explains its words.
+
+Under another policy, the records and the backlog are empty. Only indexes of Pods, such as `terminating`, are
+filled.
+"""
 
 from collections.abc import Callable, Hashable, Iterable
 from copy import copy
@@ -24,7 +28,8 @@ class PodsByNode:
 
     def __init__(self, pods: Iterable[Pod]) -> None:
         self._keys: dict[str, dict[str, None]] = {}
-        self._derived: dict[Hashable, tuple[dict[str, Any], set[str]]] = {}
+        self._caches: dict[Hashable, tuple[dict[str, Any], set[str]]] = {}
+        """The caches, each with the nodes for which it is outdated."""
         for pod in pods:
             if pod.node is not None and not pod.terminal:
                 self.add(pod.node, pod.key)
@@ -39,10 +44,10 @@ class PodsByNode:
         Only the most recently used caches are retained.
         """
         # Inserting it anew keeps the dict in the order of use, so the first cache is the one to drop.
-        cache_and_changed = self._derived.pop(about, ({}, set()))
-        self._derived[about] = cache_and_changed
-        if len(self._derived) > _CACHES:
-            del self._derived[next(iter(self._derived))]
+        cache_and_changed = self._caches.pop(about, ({}, set()))
+        self._caches[about] = cache_and_changed
+        if len(self._caches) > _CACHES:
+            del self._caches[next(iter(self._caches))]
         return cache_and_changed
 
     def add(self, node: str, key: str) -> None:
@@ -54,7 +59,7 @@ class PodsByNode:
         self.mark_node_changed(node)
 
     def mark_node_changed(self, node: str) -> None:
-        for _, changed in self._derived.values():
+        for _, changed in self._caches.values():
             changed.add(node)
 
 
@@ -80,14 +85,17 @@ class GpuPolicyState:
         self.holds: dict[str, HeldNodes] = {}
         """The nodes that are reserved for refused entities, by their names."""
         self.turns: dict[str, int] = {}
-        """By namespace: when its last holder got its nodes."""
+        """By namespace: when an attempt last ended a hold, as when the holder started. Under the order
+        `fair`, namespaces take turns to hold nodes by these times."""
         self.setbacks = Setbacks()
         self.jobs: dict[str, JobRecord] = {}
         """By the subject of a job (`job_records.job_subject_of`)."""
         self.failures: dict[str, int] = {}
-        """By subject, the failed Pods of a suspended Job, if its status ignores some. It still backs off."""
+        """By the subject of a suspended Job: how many of its Pods have failed, if its status counts fewer.
+        When it is resumed, its controller still backs off for all of them."""
         self.ahead: dict[str, tuple[int, int]] = {}
-        """By subject, the single Pods that replace lost ones: the end of their return, and their wait."""
+        """The single Pods that replace lost ones, and so go ahead in the queue. By subject: until when the
+        Pod has that advantage, and the waiting time that it inherits from its job."""
         self.vacancies: dict[str, Vacancies] = {}
         """What gangs lack, by the subject of their root."""
         self.lost_replicas: dict[str, tuple[Vacancy, ...]] = {}
@@ -134,7 +142,10 @@ class GpuPolicyState:
         return self._residents
 
     def update_gpu_usage(self, node: str, pod: Pod, count: int, gpus_of: Callable[[Pod], int]) -> None:
-        """Update GPU usage and indexes after Pods came to a node (`count` > 0) or one left it (-1)."""
+        """Update GPU usage and indexes after `pod` came to a node (`count` is 1) or left it (-1).
+
+        While a snapshot is loaded, `pod` stands for `count` like Pods. Only the GPU usage counts them all.
+        """
         if self._residents is not None:
             if count > 0:
                 self._residents.add(node, pod.key)
@@ -182,7 +193,7 @@ class NodeRefusal(msgspec.Struct, frozen=True, gc=False, array_like=True):
 
     @property
     def backoff_end_us(self) -> int:
-        """The time until which the job skips the node, even if it cannot start without that node."""
+        """After a kubelet's rejection: until when the job skips the node, even if it needs that node."""
         return min(self.until_us, self.at_us + LONGEST_BACKOFF_US)
 
 
@@ -205,7 +216,10 @@ class DeviceErrors(msgspec.Struct, frozen=True, gc=False, array_like=True):
 
 
 class Pause(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """The backoff of a job's preemptions or node reservations: how often it began, and its end."""
+    """How many pauses of its preemptions, or of its holds, an entity has had, and when the last one ends.
+
+    A preemptor has this record from its first victim on, so `times` can be 0.
+    """
 
     times: int = 0
     until_us: int = 0
@@ -221,6 +235,7 @@ class JobRecord(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """The history of a job that has started: its wait, its lost Pods and its pauses.
 
     `owner` is the controller that recreates its Pods. `revision` is the Pod template hash of a service.
+    `job_records` explains a proper run, and the hour in which a job returns.
     """
 
     owner: str
@@ -229,7 +244,7 @@ class JobRecord(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """How long it had waited when it last started, which was at `started_us`."""
     started_us: int = 0
     starting_wait_us: int | None = None
-    """The same for a start whose bindings are not confirmed yet."""
+    """How long it had waited for a start whose bindings are not confirmed yet."""
     whole_us: int | None = None
     """Since when a gang has had its minimum; None while it lacks it."""
     lost_us: int | None = None
@@ -243,10 +258,11 @@ class JobRecord(msgspec.Struct, frozen=True, gc=False, array_like=True):
     held_by_others: tuple[str, ...] = ()
     """The nodes that other gangs of at least its priority held when it lost Pods, since it last started."""
     is_released: bool = False
+    """Whether it was evicted for staying below its minimum, since it last started. It does not return."""
     unpaid: Pause | None = None
-    """Its evictions and pauses, while it has nodes but has had no proper run."""
+    """The victims and pauses that its last start took. A proper run justifies ("pays for") them."""
     pause: Pause | None = None
-    """The same once it has lost these nodes again."""
+    """The record with which its next Pods begin. `unpaid` moves here if it loses a Pod too soon."""
 
 
 class Setbacks(msgspec.Struct, array_like=True):
@@ -262,8 +278,9 @@ class Setbacks(msgspec.Struct, array_like=True):
     device_errors: dict[str, DeviceErrors] = {}
     """By node."""
     preemptions: dict[str, Pause] = {}
+    """The pauses and victims of preemptors, by the name of the entity."""
     holds: dict[str, Pause] = {}
-    """Both by the name of the entity."""
+    """The pauses of holds, by the name of the entity. The holds themselves are in `GpuPolicyState`."""
 
     @property
     def has_refusing_nodes(self) -> bool:

@@ -1,4 +1,10 @@
-"""The record of nodes that have refused a job. A refusal counts against a node only for that job."""
+"""The record of nodes that have refused a job: a binding has failed, or the kubelet has rejected a Pod.
+
+After one refusal, the job tries that node last. After the next, it *skips* the node for a while. If the Pod
+is pending again, the job also gets a *backoff* in the queue, in which it tries no node at all. A job avoids
+only the nodes that have refused it (`scheduling/gpu/avoided_nodes`), and those that are closed
+(`node_closures`).
+"""
 
 from collections.abc import Iterable, Sequence
 from typing import Final
@@ -23,7 +29,8 @@ _FIRST_SKIP_OF_BINDING_US: Final = 2 * SECOND
 _FIRST_SKIP_OF_KUBELET_US: Final = 60 * SECOND
 """A rejection by the kubelet costs more than a refused binding: it fails the Pod."""
 _RETENTION_US: Final = 3600 * SECOND
-"""For a job without Pods. Its controller waits up to 10 minutes before it replaces them."""
+"""How long after its last refusal a job without Pods is forgotten. It must not be at once, since its
+controller waits up to 10 minutes before it replaces the Pods."""
 
 
 def nodes_with_refused_binding(refusals: Iterable[NodeRefusal]) -> set[str]:
@@ -69,7 +76,7 @@ def apply_node_refused(state: State, refused: ev.NodeRefused, position: int, at:
 def _requeue_with_backoff(
     state: State, entity: Entity, refusals: Sequence[NodeRefusal], position: int, at: int
 ) -> None:
-    """Requeue an entity that a node has refused, with one more second of backoff per refusal.
+    """Requeue an entity that a node has refused, with a second of backoff for each refusal after the first.
 
     Only the last node's refusals count, unless so many nodes have refused that the job itself is at fault.
     """
@@ -84,7 +91,8 @@ def _requeue_with_backoff(
             waiting_since = newest.created_us - carried_over_wait(state, entity, newest)
             entity.timestamp = min(entity.timestamp, waiting_since)
     entity.verdict, entity.changed = LastOutcome.ERROR, position
-    least_seconds = 0 if entity.is_short else 1  # a short gang retries before another takes its capacity
+    # Even the first refusal costs a second, but a short gang retries before another takes its capacity.
+    least_seconds = 0 if entity.is_short else 1
     backoff = min(max(times - 1, least_seconds) * SECOND, LONGEST_BACKOFF_US)
     entity.due_us = max(entity.due_us, at + backoff)
     state.queue.put(entity)

@@ -1,6 +1,6 @@
 """Stuck Pods: a terminating Pod that does not stop still uses its resources, but nothing waits for it.
 
-That a Pod is stuck follows from the time, but it is an event (`timeouts`).
+A Pod becomes stuck by time alone. Even so, that is logged as the event PodStuck, and `timeouts` says why.
 """
 
 from collections.abc import Iterator

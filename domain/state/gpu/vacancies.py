@@ -28,6 +28,21 @@ from ganger.domain.state.gpu.job_records import (
 from ganger.domain.state.state import State
 from ganger.domain.state.wanted_pods import controller_of, operator_job_of, will_replace_lost_pod
 
+_NO_VACANCIES = Vacancies()
+POD_KEY_FIELDS: dict[type, str] = {
+    **dict.fromkeys((ev.PodAdded, ev.PodUpdated, ev.PodDeleted), "key"),
+    **dict.fromkeys((ev.PodBound, ev.PodAssumed, ev.PodPlaced, ev.PodEvicted, ev.BindingFailed), "pod"),
+}
+"""The events by which a Pod can come to a node or leave it, each with the field that has the Pod's key."""
+_GROUP_EVENTS = (
+    ev.PodGroupAdded,
+    ev.PodGroupUpdated,
+    ev.PodGroupDeleted,
+    ev.CompositePodGroupAdded,
+    ev.CompositePodGroupUpdated,
+    ev.CompositePodGroupDeleted,
+)
+
 
 class _BoundMember(NamedTuple):
     """A snapshot of a Pod's placement just before or after an event, since the Pod itself is mutable."""
@@ -41,7 +56,7 @@ class _BoundMember(NamedTuple):
 def reduce_with_vacancies(
     reduce: Callable[[State, Any, int, int], None], state: State, payload: ev.Payload, position: int, at: int
 ) -> None:
-    """Apply an event with the given reducer, and track which Pods its gang or service now lacks."""
+    """Apply an event with the given reducer, and track which Pods its gang or service lacks after it."""
     key, service, was = "", None, None
     if type(payload) in POD_KEY_FIELDS:
         key = getattr(payload, POD_KEY_FIELDS[type(payload)])
@@ -52,10 +67,10 @@ def reduce_with_vacancies(
     pod = state.pods.get(key)
     if service is not None or (pod is not None and pod.service is not None):
         services.index_replica(state, key, service)
-        now = _as_bound_member(state, pod)
-        if was is None and now is not None:
-            services.fill_replica_vacancy(state, str(now.pod.service), now.pod, at)
-        elif service and was is not None and now is None and _leaves_vacancy(state, was, pod, payload):
+        after = _as_bound_member(state, pod)
+        if was is None and after is not None:
+            services.fill_replica_vacancy(state, str(after.pod.service), after.pod, at)
+        elif service and was is not None and after is None and _leaves_vacancy(state, was, pod, payload):
             vacancy = build_vacancy(state, was.pod, was.shape, was.node, at)
             services.add_replica_vacancy(state, service, vacancy, at)
     elif isinstance(payload, ev.ObjectObserved | ev.ObjectGone):
@@ -89,39 +104,41 @@ def _reduce_with_gang_vacancies(
     was = _as_bound_member(state, state.pods.get(key))
     reduce(state, payload, position, at)
     pod = state.pods.get(key)
-    now = _as_bound_member(state, pod)
-    if was is None and now is None:
+    after = _as_bound_member(state, pod)
+    if was is None and after is None:
         return
-    # 3. The member has left its node, has got a node, or is being deleted. Or its binding is confirmed.
+    # 3. Update the vacancies. `was` and `after` are None while the member is not on a node, or has ended.
     name = state.forest.root_entity_name(group)
     vacancies = state.gpu.vacancies.get(name, _NO_VACANCIES)
     if isinstance(payload, ev.BindingFailed):
         assert was is not None
         vacancies = _vacancies_after_failed_binding(state, name, vacancies, was, at)
-    elif now is None or isinstance(payload, ev.PodStuck):
+    elif after is None or isinstance(payload, ev.PodStuck):  # it has left its node, or counts as lost
         assert was is not None
         last_seen = was.pod if pod is None else pod
         vacancies = _vacancies_after_leaving(state, vacancies, group, last_seen, was, at)
-    elif was is None:
+    elif was is None:  # it has got a node
         # Only the first assumed member saves the vacancies: the later ones see some of them filled.
         if isinstance(payload, ev.PodAssumed) and not vacancies.before_binding:
             vacancies = replace(vacancies, before_binding=vacancies.expected)
-        vacancies = _vacancies_after_joining(state, vacancies, group, now, at)
-    elif now.is_leaving and not was.is_leaving:  # its successor can be bound before it has ended
-        vacancy = build_vacancy(state, now.pod, now.shape, now.node, None)
+        vacancies = _vacancies_after_joining(state, vacancies, group, after, at)
+    elif after.is_leaving and not was.is_leaving:  # its deletion has begun
+        # Its successor can be bound before it has ended. So the vacancy begins here, as yet without a time.
+        vacancy = build_vacancy(state, after.pod, after.shape, after.node, None)
         if vacancy.is_preempted and not will_replace_lost_pod(state.read_objects, vacancy):
             return  # a victim's capacity is for the preemptor, unless the gang is known to return
         vacancies = replace(vacancies, expected=(*vacancies.expected, vacancy))
-    elif was.is_leaving and not now.is_leaving:  # its eviction was called off
+    elif was.is_leaving and not after.is_leaving:  # its eviction was called off
         others = tuple(vacancy for vacancy in vacancies.expected if vacancy.pod != key)
         vacancies = replace(vacancies, expected=others)
-    elif isinstance(payload, ev.BindingCompleted | ev.PodPlaced):  # not all bindings can fail any more
+    elif isinstance(payload, ev.BindingCompleted | ev.PodPlaced):  # its binding is confirmed
+        # The saved vacancies are restored only if all bindings fail, which cannot happen any more.
         vacancies = replace(vacancies, before_binding=())
     else:
         return
     # 4. Store the result. No event marks when the entry of a gang without Pods expires. So that such entries
     # do not pile up, they are swept whenever a group loses its last Pod.
-    if now is None and not state.members_of(group).bound:
+    if after is None and not state.members_of(group).bound:
         _drop_expired_vacancies(state, at)
     _store_vacancies(state, name, at, vacancies, is_certain=not isinstance(payload, ev.PodAssumed))
 
@@ -169,21 +186,6 @@ def refresh_all_vacancies(state: State, at: int) -> None:
         kind, key = name.split("/", 1)
         succeeded = Counter({leaf: count_succeeded(leaf) for leaf in state.leaf_group_keys(kind, key)})
         _store_vacancies(state, name, at, Vacancies(succeeded=_sorted_positive_counts(succeeded)))
-
-
-_NO_VACANCIES = Vacancies()
-POD_KEY_FIELDS: dict[type, str] = {
-    **dict.fromkeys((ev.PodAdded, ev.PodUpdated, ev.PodDeleted), "key"),
-    **dict.fromkeys((ev.PodBound, ev.PodAssumed, ev.PodPlaced, ev.PodEvicted, ev.BindingFailed), "pod"),
-}
-_GROUP_EVENTS = (
-    ev.PodGroupAdded,
-    ev.PodGroupUpdated,
-    ev.PodGroupDeleted,
-    ev.CompositePodGroupAdded,
-    ev.CompositePodGroupUpdated,
-    ev.CompositePodGroupDeleted,
-)
 
 
 def _group_of_terminating_pod(state: State, key: str) -> str:

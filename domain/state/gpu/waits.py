@@ -58,7 +58,7 @@ def backdate_wait_start(state: State, entity: Entity, root: Group | None, newest
     if wait is None:
         return
     entity.admitted_us = wait.admitted
-    # Only a Pod that is older than the wait can move it. So a gang is not searched for each of its Pods.
+    # The start moves back only if this Pod was waiting before it. So not each new Pod reads its whole gang.
     if wait.since < entity.timestamp:
         # All Pods that Kueue has admitted have the time of their Workload.
         since = wait.since if root is None or is_admitted else _gang_ready_time(state, entity, root)
@@ -72,10 +72,12 @@ def _gang_ready_time(state: State, entity: Entity, root: Group) -> int:
         min(map(_pod_wait_start, pods)),
         *(pod.wait.since for pod in pods if pod.wait and pod.wait.ungated),
     ]
-    complete = _minimum_reached_time(state, state.tree_of(entity))
-    if complete != LATEST:  # else only its leaders are there
-        times.append(complete)
-    if all(pod.kept_uid != root.kept_uid for pod in pods):  # a gang without an object is named for a Pod
+    minimum_reached_us = _minimum_reached_time(state, state.tree_of(entity))
+    if minimum_reached_us != LATEST:  # else only its leaders are there
+        times.append(minimum_reached_us)
+    # The group of a gang that has no object of its own has the uid of one of its Pods.
+    has_own_object = all(pod.kept_uid != root.kept_uid for pod in pods)
+    if has_own_object:
         times.append(root.created_us)
     return max(times)
 

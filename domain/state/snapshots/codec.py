@@ -49,24 +49,24 @@ LAYOUT_DIGEST = "8b3d4ed8fc34c1b7"
 """A digest of the fields and types of all structs in this FORMAT. A test fails if one of them changes."""
 
 READABLE_FORMATS = (7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, FORMAT)
-"""The versions in which a window of a log may begin.
+"""The versions in which a window of a log may begin. Each lacks what its row and the rows above it name.
 
-Version 21 has no gated preemptors, and does not say why gangs are short.
-In version 20, a source also has no `scope`.
-Version 19 also has no `operator_job` of Pods.
-Version 18 also has no `gpuResources` of a recorder.
-Version 17 also has no records of jobs, and names the owner of a vacancy without its kind.
-Version 16 also has no setbacks and no turns.
-Version 15 also knows no services of Pods.
-It also has no waits by the cluster's times.
-It also has no holds, and no deadlines of Pods.
-It also has no preferred topologies of groups.
-Version 14 also has nothing of the policy `gpu`, which takes its Pods for ones that never end.
-Version 13 also has no refused topologies.
-Version 12 also has no refused bindings and no short gangs.
-Version 11 also has no kinds that are only read. Version 10 also has no `listed` kinds. Version 9 also
-has no volumes and claims. Version 8 also has no observed clusters. Version 7 also has no `absent` nodes, nor
-which deletions were observed: Pods on nodes that were missing then stay."""
+21  gated preemptors; why gangs are short
+20  the `scope` of a source
+19  the `operator_job` of Pods
+18  the `gpuResources` of a recorder
+17  the records of jobs; the kind in the name of a vacancy's owner
+16  setbacks and turns
+15  the services and deadlines of Pods; waits by the cluster's times; holds; preferred topologies of groups
+14  everything of the policy `gpu`, which takes the Pods of such a State for ones that never end
+13  refused topologies
+12  refused bindings and short gangs
+11  the kinds that are only read
+10  the `listed` kinds
+ 9  volumes and claims
+ 8  observed clusters
+ 7  `absent` nodes, and which deletions were observed: Pods on nodes that were missing then stay
+"""
 
 
 class _EncodedState(msgspec.Struct, array_like=True, kw_only=True):

@@ -27,7 +27,9 @@ def _substring(text: str, start: int, end: int) -> str:
 
 
 def _index_of(text: str, part: str, start: int = 0) -> int:
-    return text.find(part, _checked_index(text, min(start, len(text))))
+    """Return the first index of `part` from `start` on, or -1. Only a negative `start` is an error."""
+    start = min(start, len(text))
+    return text.find(part, _checked_index(text, start))
 
 
 def _last_index_of(run: CelRun, text: str, part: str, start: int | None = None) -> int:

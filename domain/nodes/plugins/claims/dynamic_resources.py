@@ -142,19 +142,22 @@ class DeviceCycle(ClaimCycle[DeviceDemand]):
         return copied
 
     def pre_filter(self, pod: Claimant) -> DeviceDemand | None:
+        """Return what the Pod needs of a node's devices; None if nothing. Raises PodRefused."""
         unallocated, allocated = [], []
         for used in resource_claims_of_pod(pod, self.claims):
             claim = used.facts
-            # Kubernetes learns this from the API server, after it has bound a part of the gang.
+            # kube-scheduler learns of this limit only from the API server, with a part of the gang bound.
             if len(claim.reserved_for) >= MAX_CONSUMERS and not used.is_reserved_for_user:
                 raise PodRefused(f"resourceclaim {claim.key} cannot have more than {MAX_CONSUMERS} consumers")
             if claim.allocation is None:
                 self._check_classes_exist(claim.spec)
                 unallocated.append(claim.spec)
             else:
+                # Without its name and consumers, so that Pods with like claims have equal demands.
                 allocated.append(replace(claim, key="", reserved_for=(), owner=None))
-        demand = DeviceDemand(tuple(unallocated), tuple(allocated), pod.extended)
-        return demand if any(demand) else None
+        if not unallocated and not allocated and not pod.extended:
+            return None
+        return DeviceDemand(tuple(unallocated), tuple(allocated), pod.extended)
 
     def _check_classes_exist(self, spec: ClaimedDevices) -> None:
         for request in (one for alternatives in spec.requests for one in alternatives):
