@@ -17,15 +17,15 @@ from eventsourcing.persistence import JSONTranscoder, StoredEvent
 from eventsourcing.sqlite import SQLiteApplicationRecorder, SQLiteDatastore
 from msgspec.structs import replace
 
-from benchmarks.harness import AS_FAST, Row, median_ratio
+from benchmarks.harness import AS_FAST, Row, median_ratio, sized
 from benchmarks.sample_logs import sample_log
 from ganger.domain.events.envelope import canonical_json
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 
-APPENDS = 250
+APPENDS = sized(250, tiny=5)
 """How many appends a run has."""
-RUNS = 31
+RUNS = sized(31, tiny=1)
 _SYNCHRONOUS_FULL = 2
 
 

@@ -14,8 +14,8 @@ from itertools import islice, pairwise
 from pathlib import Path
 from typing import Final
 
-from benchmarks.harness import Row
-from benchmarks.sample_logs import BORN, sample_log
+from benchmarks.harness import Row, sized
+from benchmarks.sample_logs import BORN, NODES, sample_log
 from benchmarks.workbench import gang
 from ganger.domain.cycle import decide
 from ganger.domain.events.envelope import Draft
@@ -34,14 +34,15 @@ from ganger.why.question import why
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 
-EVENTS: Final = 1_000_000
-REFUSED_EVERY: Final = 50_000
+EVENTS: Final = sized(1_000_000, tiny=16_000)
+REFUSED_EVERY: Final = sized(50_000, tiny=5_000)
 """Events between two refused gangs, which wait until the end."""
 PAGE: Final = 100
-RUNS: Final = 7
+RUNS: Final = sized(7, tiny=1)
 
 _STREAM: Final = "bench"
 _BATCH: Final = 500
+_GONE_POD: Final = f"default/job-{sized(10_000, tiny=100):06}-0"
 _TIME_A_BATCH: Final = 180 * SECOND
 _LARGE: Final = 8
 """Pods of a gang that is refused: each requests more than any node has free."""
@@ -70,7 +71,7 @@ def _asked(cluster: Cluster) -> Iterator[tuple[str, list[Question]]]:
     yield "why it was, right after a snapshot", [_why_at(cluster, group, next(near)) for _ in range(RUNS)]
     yield "why it was, right before the next", [_why_at(cluster, group, next(far)) for _ in range(RUNS)]
     yield "history of a gang that waits", [lambda: _page(cluster, POD_GROUP, group)] * RUNS
-    yield "history of a Pod that is gone", [lambda: _page(cluster, POD, "default/job-010000-0")] * RUNS
+    yield "history of a Pod that is gone", [lambda: _page(cluster, POD, _GONE_POD)] * RUNS
     yield "get --at, right after a snapshot", [_get_at(cluster, next(near)) for _ in range(RUNS)]
     yield "get --at, right before the next", [_get_at(cluster, next(far)) for _ in range(RUNS)]
     yield "queue --at, right after a snapshot", [_queue_at(cluster, next(near)) for _ in range(RUNS)]
@@ -92,7 +93,7 @@ def _why_at(cluster: Cluster, key: str, position: int) -> Question:
 
 
 def _get_at(cluster: Cluster, position: int) -> Question:
-    return lambda: cluster.get_object(NODE, "node-0250", cluster.state_at(position))
+    return lambda: cluster.get_object(NODE, f"node-{NODES // 2:04}", cluster.state_at(position))
 
 
 def _queue_at(cluster: Cluster, position: int) -> Question:

@@ -12,7 +12,7 @@ from statistics import median
 from tempfile import TemporaryDirectory
 from typing import Final
 
-from benchmarks.harness import THE_COST, Row
+from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.indexed_jobs import GPUS_A_NODE, NODES, ROOM, job_of_pod, pod_of_job
 from benchmarks.kueue_sweep import TEAM, write_sweep
 from benchmarks.listed_pods import CREATED, RUNNING, listed_node
@@ -21,10 +21,10 @@ from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.testing.manifests import Manifest, pod
 from support.paths import REPO
 
-RUNS: Final = 3
-FEW: Final = 250
-AT_THE_SCHEDULER: Final = 1_000
-IN_KUEUE: Final = 1_200
+RUNS: Final = sized(3, tiny=1)
+FEW: Final = sized(250, tiny=2)
+AT_THE_SCHEDULER: Final = sized(1_000, tiny=4)
+IN_KUEUE: Final = sized(1_200, tiny=8)
 
 _DAY_S: Final = 86_400
 

@@ -8,12 +8,12 @@ from statistics import median
 from tempfile import TemporaryDirectory
 from typing import Final, NamedTuple
 
-from benchmarks.harness import THE_COST, Row
+from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.startup import GANGER, usage_of
 from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER
 
-RUNS: Final = 3
-TINY: Final = 10
+RUNS: Final = sized(3, tiny=1)
+TINY: Final = sized(10, tiny=1)
 """A plan of so many jobs costs little more than the start of the command."""
 GANGS: Final = ((1, 1), (1, 1), (1, 2), (1, 4), (1, 8), (2, 8), (4, 8))
 """Pods, and the GPUs of each."""
@@ -30,8 +30,8 @@ class Backlog(NamedTuple):
     teams: int = 1
 
 
-SHAPES: Final = Backlog("jobs of different memory", 100, 16, GPU, memories=1000)
-SWEEP: Final = Backlog("equal jobs under kube-scheduler", 150, 2, KUBE_SCHEDULER)
+SHAPES: Final = Backlog("jobs of different memory", sized(100, tiny=3), 16, GPU, memories=1000)
+SWEEP: Final = Backlog("equal jobs under kube-scheduler", sized(150, tiny=3), 2, KUBE_SCHEDULER)
 
 
 def measure() -> list[Row]:

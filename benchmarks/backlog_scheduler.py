@@ -6,7 +6,7 @@ has had an attempt. Once all Pods have their condition, Jobs end on the other no
 one Job starts and one is submitted. Meanwhile the scheduler still writes the Events of its first pass.
 
 New Pods are created one by one on a real API server. The time runs until a watch shows the binding.
-Cpu time is read from /proc, so this needs Linux.
+The cpu time of another process is read, so this needs Linux.
 """
 
 import json
@@ -20,7 +20,7 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any, Final
 
-from benchmarks.harness import THE_COST, Row
+from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.indexed_jobs import (
     GPUS_A_NODE,
     JOBS,
@@ -42,6 +42,7 @@ from ganger.domain.kube.kinds import NAMESPACE, POD
 from ganger.domain.kube.messages import HELD_ROOM_MESSAGE
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.report.cache_fold import report_cache_of
+from ganger.report.caches import MAX_LAG_EVENTS
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 from ganger.testing.manifests import Manifest, node, pod
@@ -50,12 +51,12 @@ from support.api_servers.scripted_api_server import write_kubeconfig
 from support.commands.serving import GANGER
 from support.real_cluster.cluster import RealCluster, node_of, real_cluster
 
-RUNS: Final = 3
-FEW: Final = 1_000
-STARTS: Final = 96
+RUNS: Final = sized(3, tiny=1)
+FEW: Final = sized(1_000, tiny=2)
+STARTS: Final = sized(96, tiny=4)
 ENDING_TOGETHER: Final = 4
-NEW_PODS: Final = 10
-UNCACHED_EVENTS: Final = 50_000
+NEW_PODS: Final = sized(10, tiny=1)
+UNCACHED_EVENTS: Final = sized(50_000, tiny=MAX_LAG_EVENTS + 100)
 PAUSE_S: Final = 0.3
 """Between two new Pods, so that each finds the scheduler idle."""
 
@@ -306,10 +307,11 @@ def _new_pod_while_caches_are_built() -> Row:
         log, record = EventLog(store, "default"), JobRecord(UNCACHED_EVENTS, end=int(time.time()) * SECOND)
         record.begin(log, cluster.client.get("/api/v1/namespaces/kube-system").json()["metadata"]["uid"])
         record.write(log, range(record.jobs))
+        uncached = log.head().position
         cluster.create(node("node"))
         taken: dict[str, list[float]] = {"ganger": [], "default-scheduler": []}
         with cluster.ganger(f"{folder}/record.db", "--policy", "gpu"), cluster.kube_scheduler():
-            while report_cache_of(log).position() < UNCACHED_EVENTS:
+            while report_cache_of(log).position() < uncached or len(taken["ganger"]) < 2:
                 for name, seconds in taken.items():
                     pod_name = f"{name}-{len(seconds)}"
                     seconds.append(seconds_to_bind(cluster, pod(pod_name, schedulerName=name)))

@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec import Raw
 
-from benchmarks.harness import THE_COST, Row
+from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.rejections import OLD_EVENTS, write_record
 from benchmarks.startup import GANGER, usage_of
 from benchmarks.workbench import gang
@@ -23,7 +23,7 @@ from ganger.store.engine import open_store
 from ganger.testing.manifests import key_of
 from ganger.worker.cluster import Cluster
 
-RUNS: Final = 5
+RUNS: Final = sized(5, tiny=1)
 
 
 def measure() -> list[Row]:

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from benchmarks.busy_dump import Manifest, gpu_node, gpu_pod, with_identity
+from benchmarks.harness import sized
 from ganger.domain.cycle import decide
 from ganger.domain.events import SchedulerConfigured
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
@@ -18,8 +19,8 @@ from ganger.store.engine import open_store
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 
-NODES: Final = 1000
-GANGS: Final = 200
+NODES: Final = sized(1000, tiny=16)
+GANGS: Final = sized(200, tiny=3)
 SIZE: Final = 16
 
 

@@ -13,7 +13,7 @@ from typing import Final
 
 from msgspec import Raw
 
-from benchmarks.harness import THE_COST, Row
+from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.job_record import JobRecord
 from benchmarks.rejections import OLD_EVENTS, YOUNG_EVENTS
 from benchmarks.startup import GANGER, median_usages, usage_of
@@ -31,8 +31,8 @@ from ganger.worker.cluster import Cluster
 from support.paths import DATA
 
 SHAPES: Final = 20
-FEW_JOBS: Final = 200
-MANY_JOBS: Final = 2_000
+FEW_JOBS: Final = sized(200, tiny=2 * SHAPES + 1)
+MANY_JOBS: Final = sized(2_000, tiny=3 * SHAPES)
 _HURT_JOBS: Final = 2
 """The runs of the first shape are two jobs: those with a `generateName`, and all the others in a row."""
 _HOUR_US: Final = 3_600 * SECOND

@@ -16,13 +16,13 @@ from typing import Final
 import psycopg
 
 from benchmarks.databases import postgres
-from benchmarks.harness import Row
+from benchmarks.harness import Row, sized
 from benchmarks.workbench import cpu_s, serving
 from ganger.store.engine import upgrade_store
 from ganger.worker.pool import LINGER_S, SEARCH_INTERVAL_S
 
-CLUSTERS: Final = 1_000
-WATCHED_S: Final = 20.0
+CLUSTERS: Final = sized(1_000, tiny=2)
+WATCHED_S: Final = sized(20.0, tiny=0.1)
 """Seconds for which a server without work is measured."""
 
 
@@ -53,7 +53,7 @@ def _rows(database: str, location: str, connections: Callable[[], int]) -> Itera
         before = _at_rest(process, connections)
         for number in range(CLUSTERS):
             _create_node(port, f"cluster-{number}")
-        time.sleep(LINGER_S + 2 * SEARCH_INTERVAL_S)
+        time.sleep(sized(LINGER_S + 2 * SEARCH_INTERVAL_S, tiny=0))
         after = _at_rest(process, connections)
     with _server(location) as (_, _, again_s):
         pass

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from itertools import count
 
-from benchmarks.harness import THE_COST, Row, median_ratio
+from benchmarks.harness import THE_COST, Row, median_ratio, sized
 from benchmarks.workbench import gang, scratch_store
 from ganger.domain.cycle import decide
 from ganger.domain.events.upcasters import encode_event_for_append
@@ -14,10 +14,10 @@ from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
 
-NODES = 5_000
-PODS = 1_000
-WAITING = 20
-CYCLES = 20
+NODES = sized(5_000, tiny=10)
+PODS = sized(1_000, tiny=10)
+WAITING = sized(20, tiny=1)
+CYCLES = sized(20, tiny=2)
 
 
 def measure() -> list[Row]:

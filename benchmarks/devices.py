@@ -6,7 +6,7 @@ import time
 import uuid
 from typing import Any
 
-from benchmarks.harness import Row
+from benchmarks.harness import Row, sized
 from benchmarks.workbench import scratch_store
 from ganger.domain.cycle import decide
 from ganger.domain.events import DevicesAllocated
@@ -16,11 +16,11 @@ from ganger.testing.manifests import Manifest, group, node, topology_constraint
 from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
 from ganger.worker.cluster import Cluster
 
-NODES = 1_000
+NODES = sized(1_000, tiny=4)
 GPUS = 8
-PODS = 64
-RACKS = 50
-RUNS = 7
+PODS = sized(64, tiny=4)
+RACKS = sized(50, tiny=2)
+RUNS = sized(7, tiny=1)
 DRIVER = "gpu.nvidia.com"
 RESOURCE_API = "resource.k8s.io/v1"
 

@@ -17,13 +17,13 @@ from eventsourcing.domain import DomainEvent
 from eventsourcing.persistence import DatetimeAsISO, JSONTranscoder, Mapper, UUIDAsHex
 from eventsourcing.sqlite import SQLiteApplicationRecorder, SQLiteDatastore
 
-from benchmarks.harness import AS_FAST, Row, median_ratio
+from benchmarks.harness import AS_FAST, Row, median_ratio, sized
 from benchmarks.sample_logs import filled, folded, sample_log
 from ganger.domain.events.envelope import decode_line
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 
-EVENTS = 1_000_000
+EVENTS = sized(1_000_000, tiny=500)
 _BATCH = 10_000
 
 

@@ -12,7 +12,7 @@ from socket import SHUT_RDWR
 from threading import Event
 from typing import Final
 
-from benchmarks.harness import THE_COST, Row
+from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.mixed_load import NODES, WAITING_GANGS
 from support.commands.serving import Server
 from support.soak.harness import Harness
@@ -20,8 +20,8 @@ from support.soak.mixed import Measured, serving_full_cluster
 from support.stores.postgres import Postgres
 from support.stores.waiting import wait_for
 
-FOLLOWERS: Final = 50
-WRITES: Final = 5_000
+FOLLOWERS: Final = sized(50, tiny=2)
+WRITES: Final = sized(5_000, tiny=20)
 """The load must last much longer than the seconds after which an item is final."""
 
 _ROUTE: Final = "/ganger/v1/periods"

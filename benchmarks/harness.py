@@ -2,13 +2,26 @@
 times."""
 
 import gc
+import os
 import statistics
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
+from typing import TypeVar
 
 AS_FAST = "× as fast"
 THE_COST = "× the cost"
+
+_Size = TypeVar("_Size")
+
+
+def sized(real: _Size, *, tiny: _Size) -> _Size:
+    """Return the `real` size of a load, or the `tiny` one if the variable BENCH_SIZE is `tiny`.
+
+    A tiny run only shows that a benchmark still works. Its figures mean nothing, and some of its rows name
+    the real sizes.
+    """
+    return tiny if os.environ.get("BENCH_SIZE") == "tiny" else real
 
 
 @dataclass(frozen=True)
@@ -39,7 +52,7 @@ def median_ratio(
     ours()
     reference()
     taken: tuple[list[float], list[float]] = ([], [])
-    for _ in range(runs):
+    for _ in range(sized(runs, tiny=1)):
         for work, times in zip((ours, reference), taken, strict=True):
             times.append(_seconds(work, timer))
     return statistics.median(taken[1]) / statistics.median(taken[0])

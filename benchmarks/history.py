@@ -9,7 +9,7 @@ from fastapi import FastAPI
 from pydantic import BaseModel
 from starlette.types import ASGIApp, Message
 
-from benchmarks.harness import AS_FAST, THE_COST, Row, median_ratio
+from benchmarks.harness import AS_FAST, THE_COST, Row, median_ratio, sized
 from benchmarks.sample_logs import filled, running, sample_log
 from benchmarks.workbench import scratch_store
 from ganger.api.access import ACCESS_KEY, UNRESTRICTED
@@ -22,9 +22,9 @@ from ganger.store.engine import Store
 from ganger.store.log import EventLog
 from ganger.worker.clocks import SystemClock
 
-EVENTS: Final = 200_000
+EVENTS: Final = sized(200_000, tiny=4_000)
 TIMES: Final = 100
-PAGE: Final = 1_000
+PAGE: Final = sized(1_000, tiny=20)
 SUBJECT: Final = "node-0000"
 OLD: Final = "Pod/default/job-000000-0"
 """A Pod from the beginning of the log, so that its history is the same in the short log."""
@@ -88,6 +88,7 @@ class ModelledPage(BaseModel):
     """A page of a history."""
 
     items: list[LoggedItem]
+    kind: str
     next: int | None
 
 
@@ -103,7 +104,11 @@ def _with_model(clusters: Clusters) -> FastAPI:
             {"hash": event.hash.hex(), "event": msgspec.json.decode(event.line)} for event in events[:PAGE]
         ]
         return ModelledPage.model_validate(
-            {"items": items, "next": events[PAGE - 1].position if len(events) > PAGE else None}
+            {
+                "items": items,
+                "kind": "LogPage",
+                "next": events[PAGE - 1].position if len(events) > PAGE else None,
+            }
         )
 
     return app
@@ -127,8 +132,9 @@ async def _get(app: ASGIApp, path: str, query: bytes) -> bytes:
         ACCESS_KEY: UNRESTRICTED,  # as the guard of ganger's own application sets it
     }
 
-    async def receive() -> Message:
-        return {"type": "http.request", "body": b"", "more_body": False}
+    # As with a real client, no message follows the request, so an app that listens for a disconnect waits.
+    received: asyncio.Queue[Message] = asyncio.Queue()
+    received.put_nowait({"type": "http.request", "body": b"", "more_body": False})
 
     async def send(message: Message) -> None:
         if message["type"] == "http.response.start":
@@ -136,7 +142,7 @@ async def _get(app: ASGIApp, path: str, query: bytes) -> bytes:
         else:
             body.extend(message["body"])
 
-    await app(scope, receive, send)
+    await app(scope, received.get, send)
     return bytes(body)
 
 

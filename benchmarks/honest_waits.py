@@ -10,7 +10,8 @@ from contextlib import chdir
 from tempfile import TemporaryDirectory
 from typing import Final
 
-from benchmarks.harness import Row
+from benchmarks.demo_trace import DEMO_JOBS
+from benchmarks.harness import Row, sized
 from examples.demo import STORE, simulate_trace
 from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.events import GroupAttempted
@@ -25,13 +26,13 @@ from ganger.why.question import why
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 
-MOMENTS: Final = 250
+MOMENTS: Final = sized(250, tiny=2)
 GANGS_PER_MOMENT: Final = 3
 
 
 def measure() -> list[Row]:
     with TemporaryDirectory() as folder, chdir(folder):
-        simulate_trace()
+        simulate_trace(DEMO_JOBS)
         with open_for_writing(
             Settings(store=STORE, cluster=DEFAULT_CLUSTER), clock=VirtualClock(0)
         ) as cluster:

@@ -8,6 +8,7 @@ import time
 from collections import defaultdict
 from typing import Final
 
+from benchmarks.harness import sized
 from benchmarks.listed_pods import CREATED, JOB, listed_node, listed_pod
 from ganger.domain.kube.kinds import NODE, POD, Kind
 from ganger.interpreting.workloads.needed_kinds import BUILT_IN
@@ -15,7 +16,7 @@ from ganger.testing.manifests import Manifest
 from support.api_servers.binding_api_server import BindingApiServer
 from support.real_cluster.cluster import gang_labels, node_of
 
-NODES: Final = 5
+NODES: Final = sized(5, tiny=2)
 GPUS_A_NODE: Final = 32
 ROOM: Final = NODES * GPUS_A_NODE
 """So many Pods fit at a time."""

@@ -12,6 +12,7 @@ from uuid import NAMESPACE_OID, uuid5
 
 from msgspec import Raw
 
+from benchmarks.harness import sized
 from ganger.domain.events import (
     NodeAdded,
     ObjectGone,
@@ -53,8 +54,8 @@ class JobRecord:
 
     events: int
     end: int
-    nodes: int = 1_000
-    live_jobs: int = 750
+    nodes: int = sized(1_000, tiny=10)
+    live_jobs: int = sized(750, tiny=7)
 
     @property
     def jobs(self) -> int:

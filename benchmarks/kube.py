@@ -15,7 +15,7 @@ from itertools import count
 from pathlib import Path
 from typing import Final
 
-from benchmarks.harness import Row
+from benchmarks.harness import Row, sized
 from benchmarks.workbench import gang, scratch_store, serving
 from ganger.domain.cycle import decide
 from ganger.store.engine import Store, open_store
@@ -25,13 +25,13 @@ from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
 
-NODES: Final = 5_000
+NODES: Final = sized(5_000, tiny=20)
 ZONES: Final = 10
 RACK: Final = 25
-GANGS: Final = 300
+GANGS: Final = sized(300, tiny=3)
 SMALL: Final = 3
-LARGE: Final = 1_000
-RUNS: Final = 5
+LARGE: Final = sized(1_000, tiny=10)
+RUNS: Final = sized(5, tiny=1)
 CLIENTS: Final = 16
 """Over how many connections objects are created at the same time, as by kubectl and controllers."""
 

@@ -10,11 +10,11 @@ from http.client import HTTPConnection
 from tempfile import TemporaryDirectory
 from typing import Final
 
-from benchmarks.harness import THE_COST, Row
+from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.workbench import serving
 
-REQUESTS: Final = 100
-RUNS: Final = 9
+REQUESTS: Final = sized(100, tiny=2)
+RUNS: Final = sized(9, tiny=1)
 
 _NODES: Final = "/api/v1/nodes"
 _PATHS: Final = {"P310": ("a GET of an object", f"{_NODES}/first"), "P311": ("a list", _NODES)}

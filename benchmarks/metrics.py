@@ -7,7 +7,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from benchmarks.busy_dump import write_dump
-from benchmarks.harness import THE_COST, Row, median_ratio
+from benchmarks.harness import THE_COST, Row, median_ratio, sized
 from ganger.interpreting.observing.observer import Observation, Observer
 from ganger.sources.reading.files import open_file_source
 from ganger.sources.reading.observation_source import ReadTally
@@ -22,7 +22,7 @@ from ganger.worker.cluster import Cluster
 def measure() -> list[Row]:
     """Each against `why -A` on the same open cluster."""
     with TemporaryDirectory() as folder:
-        write_dump(file := Path(folder, "cluster.json"), 5000, settings=0)
+        write_dump(file := Path(folder, "cluster.json"), sized(5000, tiny=20), settings=0)
         with closing(open_store(f"{folder}/log.db", create=True, durable=False)) as store:
             cluster = Cluster.open(store, "default", clock=(clock := VirtualClock(0)))
             with open_file_source(file, file.name, ReadTally()) as source:

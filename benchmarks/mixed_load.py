@@ -10,14 +10,15 @@ from contextlib import closing
 from pathlib import Path
 from typing import Final
 
-from benchmarks.harness import THE_COST, Row
+from benchmarks.harness import THE_COST, Row, sized
+from support.soak.harness import NODES as SOAK_NODES
 from support.soak.harness import Harness
 from support.soak.mixed import Measured, serving_full_cluster
 from support.stores.postgres import Postgres
 
-NODES: Final = 500
-WAITING_GANGS: Final = 100
-WRITES: Final = 5_000
+NODES: Final = sized(500, tiny=SOAK_NODES)
+WAITING_GANGS: Final = sized(100, tiny=2)
+WRITES: Final = sized(5_000, tiny=20)
 
 LOADS: Final = {"writers": False, "writers and readers": True}
 """The loads, and whether each has readers."""

@@ -13,12 +13,12 @@ from functools import partial
 from tempfile import TemporaryDirectory
 from typing import Final
 
-from benchmarks.harness import THE_COST, Row, median_ratio
+from benchmarks.harness import THE_COST, Row, median_ratio, sized
 from benchmarks.workbench import serving
 
-REQUESTS: Final = 100
-RUNS: Final = 41
-OPEN_SOCKETS: Final = 18_000
+REQUESTS: Final = sized(100, tiny=2)
+RUNS: Final = sized(41, tiny=1)
+OPEN_SOCKETS: Final = sized(18_000, tiny=10)
 
 _REQUEST: Final = b"GET /api/v1/nodes HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
 
@@ -35,7 +35,7 @@ def measure() -> list[Row]:
         serving(f"{folder}/ours.db") as (_, ours),
         serving(f"{folder}/reference.db", *options, program=other) as (_, reference),
     ):
-        for name, count in (("P270", 0), ("P271", OPEN_SOCKETS)):
+        for name, count in (("P272", 0), ("P273", OPEN_SOCKETS)):
             with _open_sockets(count):
                 speed = median_ratio(partial(_ask, ours), partial(_ask, reference), RUNS)
             what = f"a request on a new connection, beside {count:,} open sockets"

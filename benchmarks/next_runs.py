@@ -18,7 +18,7 @@ from typing import Final
 from benchmarks.backlog_scheduler import seconds_to_bind
 from benchmarks.busy_dump import gpu_node, gpu_pod, with_identity
 from benchmarks.busy_store import scheduled
-from benchmarks.harness import THE_COST, Row
+from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.schedule_memory import scrape
 from ganger.testing.manifests import GPU, Manifest, node, pod
 from ganger.why.waiting.next_run_rounds import NextRunRounds
@@ -26,10 +26,10 @@ from support.api_servers.real_api_server import HOW_TO_INSTALL, free_port, has_p
 from support.objects.submitted_jobs import cron_job_of, job
 from support.real_cluster.cluster import real_cluster
 
-CRON_JOBS: Final = 100
-FEW_NODES: Final = 20
-MANY_NODES: Final = 1_000
-NEW_PODS: Final = 100
+CRON_JOBS: Final = sized(100, tiny=2)
+FEW_NODES: Final = sized(20, tiny=4)
+MANY_NODES: Final = sized(1_000, tiny=8)
+NEW_PODS: Final = sized(100, tiny=2)
 
 
 def measure() -> list[Row]:

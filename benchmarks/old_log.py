@@ -19,7 +19,7 @@ from typing import Final
 from urllib.request import urlopen
 
 from benchmarks.databases import postgres, postgres_cpu_s
-from benchmarks.harness import THE_COST, Row
+from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.job_record import JOB_INTERVAL_US, PODS_PER_JOB, JobRecord, job_name
 from benchmarks.rejections import OLD_EVENTS, YOUNG_EVENTS
 from benchmarks.schedule import LEASE
@@ -37,10 +37,11 @@ from ganger.testing.manifests import node, pod
 from support.api_servers.real_api_server import HOW_TO_INSTALL, has_programs, wait_until
 from support.real_cluster.cluster import RealCluster, node_of, real_cluster
 
-RUNS: Final = 5
+RUNS: Final = sized(5, tiny=1)
+DATABASES: Final = sized(("SQLite", "PostgreSQL"), tiny=("PostgreSQL",))
 PAGES: Final = {"a day's report": "/ganger/v1/report?since=24h", "`/ui`": "/ui"}
-HISTORY_REQUESTS: Final = 20
-"""One history takes too little time for the kernel's count of CPU time."""
+HISTORY_REQUESTS: Final = sized(20, tiny=1)
+"""One history takes too little time for the kernel's count of PostgreSQL's CPU time."""
 _REAL_NODE: Final = {"real": "yes"}
 _pod_names = (f"probe-{number}" for number in count())
 
@@ -50,7 +51,7 @@ def measure() -> list[Row]:
     if not has_programs():
         print(f"`old_log` is not measured. {HOW_TO_INSTALL}", file=sys.stderr)
         return []
-    return [*measure_database("SQLite"), *measure_database("PostgreSQL")]
+    return [row for database in DATABASES for row in measure_database(database)]
 
 
 def measure_database(database: str) -> Iterator[Row]:
@@ -113,7 +114,7 @@ class Installation:
         uid = cluster.client.get("/api/v1/namespaces/kube-system").json()["metadata"]["uid"]
         self._record = JobRecord(events, end=int(time.time()) * SECOND)
         self._record.begin(self._log, uid)
-        first_job_today = self._record.jobs - DAY // JOB_INTERVAL_US
+        first_job_today = self._record.jobs - sized(DAY // JOB_INTERVAL_US, tiny=10)
         self._record.write(self._log, range(first_job_today))
         self.run("db", "upgrade")
         self._record.write(self._log, range(first_job_today, self._record.jobs))
@@ -142,7 +143,7 @@ class Installation:
                     prunes and not self._log.position_before_start()
                 ):
                     assert writer.poll() is None, "the recorder has ended"
-                    time.sleep(1)
+                    time.sleep(sized(1, tiny=0.1))
                 self._wait_until_idle()
                 yield
             finally:
@@ -205,7 +206,7 @@ class Installation:
             used := cpu_s(self.writer_pid) + cpu_s(self.server_pid) + self._database_cpu_s()
         ) > before + 0.6:
             before = used
-            time.sleep(6)
+            time.sleep(sized(6, tiny=0.1))
 
     def _database_cpu_s(self) -> float:
         if self.database == "SQLite":

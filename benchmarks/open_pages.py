@@ -7,16 +7,17 @@ from typing import Final
 
 from playwright.sync_api import Browser, Page, expect
 
-from benchmarks.harness import THE_COST, Row
+from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.mixed_load import NODES, WAITING_GANGS, WRITES
 from support.commands.serving import TIMEOUT_S
 from support.pages.browser import browser
 from support.soak.harness import Harness
 from support.soak.mixed import serving_full_cluster
 from support.stores.postgres import Postgres
+from support.stores.waiting import wait_for
 
-PAGES: Final = 20
-RUNS: Final = 3
+PAGES: Final = sized(20, tiny=1)
+RUNS: Final = sized(3, tiny=1)
 
 _COUNT_UPDATES: Final = """() => performance.getEntriesByType("resource")
     .filter(each => each.initiatorType == "fetch" && each.responseStatus == 200).length"""
@@ -33,12 +34,11 @@ def measure() -> list[Row]:
             with serving_full_cluster(harness, store, 1, nodes=NODES, waiting=WAITING_GANGS) as load:
                 pages = [_open_gang_page(chromium, load.servers[0].url, number) for number in range(count)]
                 measured = load.measure(WRITES, with_readers=True)
-                updates = [page.evaluate(_COUNT_UPDATES) for page in pages]
+                updates = [_count_updates(page) for page in pages]
                 for page in pages:
                     page.close()
-            harness.figures.check(all(updates), f"a page had no update: {updates}")
             binding_s[count].append(statistics.median(measured.binding_s))
-            intervals_s += [measured.seconds / each for each in updates if each]
+            intervals_s += [measured.seconds / each for each in updates]
     if harness.figures.broken:
         raise AssertionError("\n".join(harness.figures.broken))
     alone_s, watched_s = map(statistics.median, binding_s.values())
@@ -49,6 +49,12 @@ def measure() -> list[Row]:
         ),
         Row("P321", f"{what}: between two updates of a page", "", statistics.median(intervals_s), " s"),
     ]
+
+
+def _count_updates(page: Page) -> int:
+    """A tiny load can end before the first update. A page that never gets one is an error."""
+    wait_for(lambda: page.evaluate(_COUNT_UPDATES))
+    return int(page.evaluate(_COUNT_UPDATES))
 
 
 def _open_gang_page(chromium: Browser, url: str, number: int) -> Page:

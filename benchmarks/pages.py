@@ -11,15 +11,16 @@ from tempfile import TemporaryDirectory
 from urllib.request import Request, urlopen
 
 from benchmarks.busy_dump import write_dump
-from benchmarks.harness import THE_COST, Row
+from benchmarks.demo_trace import DEMO_JOBS
+from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.startup import GANGER, usage_of
 from benchmarks.workbench import cpu_s, serving
 from examples import demo
 
-RUNS = 7
-STARTS = 5
+RUNS = sized(7, tiny=1)
+STARTS = sized(5, tiny=1)
 GANG = "/ui/namespaces/default/podgroups/kalos-192"
-MOMENTS = ("", "2026-01-14T07:00:00Z", "2026-01-24T02:00:00Z")
+MOMENTS = sized(("", "2026-01-14T07:00:00Z", "2026-01-24T02:00:00Z"), tiny=("",))
 """Now, soon after the gang was created, and shortly before it started."""
 
 
@@ -39,7 +40,7 @@ def measure() -> list[Row]:
 def first_page() -> list[Row]:
     """The cpu for the whole first page of 5,000 nodes and 501 waiting gangs: the first time, and again."""
     with TemporaryDirectory() as folder:
-        write_dump(file := Path(folder, "5000.json"), 5000)
+        write_dump(file := Path(folder, "5000.json"), sized(5000, tiny=20))
         command = (GANGER, "why", "-A", "-f", file.name)
         runs = [(usage_of(command, folder).seconds, *_pages_of(file)) for _ in range(STARTS)]
     why_s, start_s, again = map(median, zip(*runs, strict=True))
@@ -73,7 +74,7 @@ def _pages_of(file: Path) -> tuple[float, float]:
 @contextmanager
 def _demo_server() -> Iterator[str]:
     with TemporaryDirectory() as folder, chdir(folder):
-        demo.simulate_trace()
+        demo.simulate_trace(DEMO_JOBS)
         with serving(demo.STORE, "--no-worker") as (_, port):
             yield f"http://127.0.0.1:{port}"
 

@@ -8,7 +8,7 @@ import time
 from functools import partial
 from typing import Final
 
-from benchmarks.harness import THE_COST, Row, median_ratio
+from benchmarks.harness import THE_COST, Row, median_ratio, sized
 from benchmarks.pool_cluster import PoolCluster
 from benchmarks.rejection_causes import TEAMS, play_day
 from benchmarks.rejections import OLD_EVENTS, YOUNG_EVENTS, write_record
@@ -23,7 +23,7 @@ from ganger.store.engine import Store
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 
-PAGE_SIZE: Final = 100
+PAGE_SIZE: Final = sized(100, tiny=5)
 EVENTS_BEHIND: Final = 300
 
 

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 
 import numpy as np
 
-from benchmarks.harness import AS_FAST, THE_COST, Row, median_ratio
+from benchmarks.harness import AS_FAST, THE_COST, Row, median_ratio, sized
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.kube.pod_shape import PodShape, shape_of
@@ -16,13 +16,13 @@ from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place_pods
 from ganger.domain.nodes.score import score_by_node_properties, score_by_usage
 
-NODES = 5_000
-MANY_NODES = 100_000
+NODES = sized(5_000, tiny=100)
+MANY_NODES = sized(100_000, tiny=200)
 BOUND = 10
 """How many Pods each node has already, on average."""
 BLOCK = 8_192
 """How many nodes are computed at once, so that the data stays in the cache."""
-PODS = 1_000
+PODS = sized(1_000, tiny=20)
 SHAPES = 50
 HOST = "kubernetes.io/hostname"
 ZONE = "topology.kubernetes.io/zone"

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from benchmarks.harness import THE_COST, Row, median_ratio
+from benchmarks.harness import THE_COST, Row, median_ratio, sized
 from benchmarks.policies import traces
 from benchmarks.startup import GANGER, usage_of
 from ganger.domain.default_configuration import default_policy_config
@@ -23,7 +23,8 @@ from ganger.simulate.trace_jobs import QUEUE
 from ganger.simulate.traces import Trace
 from support.reference.gpu_policy import made_up_trace, waits_of
 
-JOBS, NODES = 5_000, 100
+JOBS = sized(5_000, tiny=10)
+NODES = sized(100, tiny=4)
 
 
 def measure() -> list[Row]:
@@ -99,7 +100,7 @@ def _repeat(trace: Path, folder: Path, times: int) -> None:
 
 
 def _two_workers(folder: Path) -> Row:
-    sizes = [f"--nodes={NODES + more}" for more in range(8)]
+    sizes = [f"--nodes={NODES + more}" for more in range(sized(8, tiny=2))]
     one, two = (_plan(folder / "one", *sizes, f"--workers={count}")["seconds"] for count in (1, 2))
     return Row("P83", "`plan` with 8 runs on two workers", "on one", two / one, THE_COST)
 

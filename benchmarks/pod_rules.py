@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from benchmarks.harness import AS_FAST, Row, median_ratio
+from benchmarks.harness import AS_FAST, Row, median_ratio, sized
 from benchmarks.placement import HOST, NODES, PODS, ZONE, used_nodes
 from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.kube.pod_shape import PodShape, shape_of
@@ -10,7 +10,7 @@ from ganger.domain.nodes.place import place_pods
 
 ZONES = 10
 LABELS = {"app": "train"}
-PLAIN_PODS = 100
+PLAIN_PODS = sized(100, tiny=5)
 """How many Pods are placed one by one for comparison. The time of all is computed from theirs."""
 
 

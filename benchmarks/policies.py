@@ -6,7 +6,8 @@ from pathlib import Path
 
 from msgspec.structs import asdict
 
-from benchmarks.harness import Row
+from benchmarks.demo_trace import DEMO_JOBS
+from benchmarks.harness import Row, sized
 from ganger.domain.default_configuration import default_policy_config
 from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER
 from ganger.plan.load import Load, load_of_trace
@@ -20,15 +21,18 @@ _OF_THE_DEMO = Path(__file__).parent.parent / "examples" / "traces" / "acme-kalo
 def traces(folder: Path) -> list[Trace]:
     """Those in TRACES, which must have whole GPUs, 8 to a node; else one that is made up in `folder`."""
     named = [read_trace(Path(each)) for each in os.environ.get("TRACES", "").split()]
-    return named or [made_up_trace(folder / "made-up", jobs=5_000, nodes=100)]
+    return named or [made_up_trace(folder / "made-up", jobs=sized(5_000, tiny=10), nodes=sized(100, tiny=4))]
 
 
 def measure() -> list[Row]:
     demo = read_trace(_OF_THE_DEMO)
     with tempfile.TemporaryDirectory() as name:
         loads = {trace.name: load_of_trace(trace) for trace in traces(Path(name))}
-        loads["5 nodes"] = load_of_trace(made_up_trace(Path(name) / "small", jobs=1_000, nodes=5))
-    loads["the demo"] = load_of_trace(Trace(demo.name, demo.nodes[:160], demo.jobs)).with_speedup(4)
+        loads["5 nodes"] = load_of_trace(
+            made_up_trace(Path(name) / "small", jobs=sized(1_000, tiny=10), nodes=5)
+        )
+    on_fewer_nodes = Trace(demo.name, demo.nodes[:160], demo.jobs[DEMO_JOBS])
+    loads["the demo"] = load_of_trace(on_fewer_nodes).with_speedup(4)
     return [row for name, load in loads.items() for row in _compared(name, load)]
 
 

@@ -5,7 +5,7 @@ import time
 from functools import partial
 from typing import Any
 
-from benchmarks.harness import AS_FAST, THE_COST, Row, median_ratio
+from benchmarks.harness import AS_FAST, THE_COST, Row, median_ratio, sized
 from ganger.domain.cycle import decide
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.filter import fits_on_node
@@ -19,7 +19,7 @@ from ganger.testing.memory_cluster import MemoryCluster
 from ganger.testing.memory_log import MemoryLog
 from ganger.worker.clocks import VIRTUAL_START_US
 
-NODES = 1_000
+NODES = sized(1_000, tiny=70)
 GANG = 10
 NODE_CPU = 4_000
 HOST = "kubernetes.io/hostname"
@@ -134,7 +134,7 @@ def _cheapest_victims(victims: int, together: int) -> Row:
         full_gpu_cluster("gpu", victims, together),
         full_gpu_cluster("kube-scheduler", victims, together),
     )
-    cost = statistics.median(cpu_seconds(ours) / cpu_seconds(theirs) for _ in range(15))
+    cost = statistics.median(cpu_seconds(ours) / cpu_seconds(theirs) for _ in range(sized(15, tiny=1)))
     running = f"gangs of {together}" if together > 1 else f"lone Pods, on each: {victims}"
     what = f"cpu: a gang of 64 × 8 GPUs preempts on {NODES:,} full nodes, policy gpu; {running}"
     return Row("P22", what, "the policy kube-scheduler", cost, THE_COST)

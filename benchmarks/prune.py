@@ -13,7 +13,7 @@ from tempfile import TemporaryDirectory
 from typing import Final
 from urllib.request import urlopen
 
-from benchmarks.harness import THE_COST, Row
+from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.job_record import JobRecord
 from benchmarks.old_log import PAGES
 from benchmarks.rejections import OLD_EVENTS, YOUNG_EVENTS
@@ -26,10 +26,10 @@ from ganger.store.log import EventLog
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 
-PRUNED_EVENTS: Final = 5_000
-PRUNES: Final = 3
-REQUESTS: Final = 30
-_FIRST_CUT: Final = 15_000
+PRUNED_EVENTS: Final = sized(5_000, tiny=100)
+PRUNES: Final = sized(3, tiny=1)
+REQUESTS: Final = sized(30, tiny=1)
+_FIRST_CUT: Final = sized(15_000, tiny=200)
 """The earlier events fill the cluster. The prune that removes them is not measured."""
 _YOUNG_EVENTS: Final = YOUNG_EVENTS + 2 * PRUNED_EVENTS
 """After all prunes, the young log still has a day."""

@@ -6,12 +6,12 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
-from benchmarks.harness import THE_COST, Row
+from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.startup import GANGER, usage_of
 from ganger.testing.manifests import GPU, node
 
-QUEUES = 200
-WORKLOADS = 10_000
+QUEUES = sized(200, tiny=2)
+WORKLOADS = sized(10_000, tiny=20)
 HOLDERS = 8
 """Of each queue. They fill it, and the other Workloads wait."""
 

@@ -9,7 +9,7 @@ from tempfile import TemporaryDirectory
 from typing import Final, NamedTuple
 from urllib.request import Request, urlopen
 
-from benchmarks.harness import THE_COST, Row
+from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.workbench import cpu_s, gang, serving
 from ganger.store.engine import open_store
 from ganger.testing.manifests import Manifest, node, pod
@@ -17,13 +17,13 @@ from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
 
-RUNS: Final = 3
-REPEATS: Final = 10
-"""The CPU time of a process is counted in hundredths of a second, so a run repeats a quick request."""
+RUNS: Final = sized(3, tiny=1)
+REPEATS: Final = sized(10, tiny=1)
+"""One quick request gives mostly noise, so a run repeats it."""
 
-NODES: Final = 500
-GANGS: Final = 800
-LISTED_PODS: Final = 4000
+NODES: Final = sized(500, tiny=4)
+GANGS: Final = sized(800, tiny=8)
+LISTED_PODS: Final = sized(4000, tiny=64)
 PODS: Final = "/api/v1/namespaces/default/pods"
 
 

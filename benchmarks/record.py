@@ -1,7 +1,7 @@
 """`ganger record` in a process of its own, over HTTP, into a durable SQLite store.
 
 The reference decodes the same Pods with msgspec into dictionaries, one by one, and keeps nothing. The cpu and
-the memory of the recorder are read from /proc, so this needs Linux.
+the memory of the recorder are read from the kernel, so this needs Linux.
 """
 
 import json
@@ -22,7 +22,7 @@ from urllib.request import urlopen
 from sqlalchemy import text
 
 from benchmarks.busy_api_server import RATE, BusyApiServer
-from benchmarks.harness import THE_COST, Row
+from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.listed_pods import JOB, LIFE, name_of
 from benchmarks.workbench import cpu_s, peak_mib, serving
 from ganger.domain.kube.kinds import POD
@@ -32,10 +32,10 @@ from ganger.why.question import why
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 
-PODS: Final = 20_000
-FEW_PODS: Final = 100
+PODS: Final = sized(20_000, tiny=60)
+FEW_PODS: Final = sized(100, tiny=30)
 PROGRAM: Final = Path(sys.executable).with_name("ganger")
-JOBS: Final = 60
+JOBS: Final = sized(60, tiny=1)
 DECODING: Final = "msgspec, the same Pods one by one"
 
 _LOG_BYTES: Final = text(
@@ -158,7 +158,7 @@ class RecorderRun:
     def _is_idle(self) -> bool:
         before = self.cpu_s()
         time.sleep(0.5)
-        return self.cpu_s() == before
+        return self.cpu_s() - before < 0.01
 
     def _wait(self, is_done: Callable[[], bool]) -> None:
         while not is_done():

@@ -8,10 +8,10 @@ import os
 from pathlib import Path
 from typing import Final
 
-from benchmarks.harness import THE_COST, Row
+from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.record import FEW_PODS, JOBS, PROGRAM, recording
 
-SCHEDULERS: Final = ("default-scheduler", "volcano", "yunikorn")
+SCHEDULERS: Final = sized(("default-scheduler", "volcano", "yunikorn"), tiny=("yunikorn",))
 
 
 def measure() -> list[Row]:

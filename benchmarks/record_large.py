@@ -2,10 +2,10 @@
 
 from typing import Final
 
-from benchmarks.harness import Row
+from benchmarks.harness import Row, sized
 from benchmarks.record import JOBS, recording
 
-PODS: Final = 150_000
+PODS: Final = sized(150_000, tiny=60)
 
 
 def measure() -> list[Row]:

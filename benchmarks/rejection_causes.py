@@ -12,16 +12,16 @@ from random import Random
 from tempfile import TemporaryDirectory
 from typing import Final
 
-from benchmarks.harness import THE_COST, Row
+from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.pool_cluster import NODE_GPUS, PoolCluster, Shape
 from benchmarks.startup import median_usages
 from ganger.store.engine import open_store
 
-SWEEP_PODS: Final = 200
+SWEEP_PODS: Final = sized(200, tiny=5)
 _HOUR: Final = 3_600
 _DAY: Final = 24 * _HOUR
 TEAMS: Final = [f"team-{letter}" for letter in "abcdefgh"]
-_FIXED_POOLS: Final = {"a100": 165, "h100": 90}
+_FIXED_POOLS: Final = sized({"a100": 165, "h100": 90}, tiny={"a100": 4, "h100": 4})
 _NO_DEADLINE: Final = ("--deadline", "999")
 _BY_CAUSE: Final = ("rejections", "-A", "--by", "cause", "-o", "json", *_NO_DEADLINE)
 
@@ -73,7 +73,7 @@ def _plan_nodes(cluster: PoolCluster) -> None:
         replaced_at = (8 + 6 * number / len(pools)) * _HOUR
         cluster.after(replaced_at, cluster.add_node, pool)
         cluster.after(replaced_at + 20, cluster.retire_node, cluster.add_node(pool))
-    for number in range(10):
+    for number in range(sized(10, tiny=1)):
         cluster.after(16 * _HOUR + 30 * number, cluster.retire_node, cluster.add_node("v100"))
     cluster.add_node("l4")
     cluster.autoscale("l4")
@@ -86,7 +86,7 @@ def _plan_sound_jobs(cluster: PoolCluster, random: Random) -> None:
             shape = Shape(random.choice(TEAMS), pool, pods=2, gpus=NODE_GPUS, cpus=64, gibibytes=512)
             cluster.submit(f"long-{pool}-{number}", shape, _DAY)
     shapes = [_draw_shape(random) for _ in range(600)]
-    for number in range(3_600):
+    for number in range(sized(3_600, tiny=10)):
         arrival = random.uniform(60, _DAY)
         seconds = random.uniform(300, 5_400)
         cluster.after(arrival, cluster.submit, f"short-{number}", random.choice(shapes), seconds)
@@ -105,7 +105,7 @@ def _draw_shape(random: Random) -> Shape:
 
 
 def _plan_stuck_jobs(cluster: PoolCluster, random: Random) -> None:
-    for number in range(10):
+    for number in range(sized(10, tiny=1)):
         shape = Shape(random.choice(TEAMS), "v100", pods=2, gpus=1 + number % 4, cpus=2 + number)
         for name, first_hour, stuck in (
             ("legacy", 17, shape),

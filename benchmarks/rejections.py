@@ -13,7 +13,8 @@ from tempfile import TemporaryDirectory
 from typing import Final
 
 import ganger
-from benchmarks.harness import THE_COST, Row, median_ratio
+from benchmarks.demo_trace import DEMO_JOBS
+from benchmarks.harness import THE_COST, Row, median_ratio, sized
 from benchmarks.sample_logs import folded, recorded_jobs
 from benchmarks.workbench import scratch_store
 from examples import demo
@@ -25,9 +26,11 @@ from ganger.store.log import EventLog
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 
-OLD_EVENTS: Final = 500_000
-YOUNG_EVENTS: Final = 50_000
-LAST_HOUR: Final = RejectionFilter(since="1h")
+OLD_EVENTS: Final = sized(500_000, tiny=2_000)
+YOUNG_EVENTS: Final = sized(50_000, tiny=1_000)
+HOUR_S: Final = sized(3_600, tiny=100)
+LAST_HOUR: Final = RejectionFilter(since=f"{HOUR_S}s")
+PAGE: Final = sized(100, tiny=5)
 
 
 def measure() -> list[Row]:
@@ -35,10 +38,10 @@ def measure() -> list[Row]:
     with scratch_store(durable=False) as old_store, scratch_store(durable=False) as young_store:
         old = write_record(old_store, OLD_EVENTS)
         young = write_record(young_store, YOUNG_EVENTS)
-        page = partial(list_rejections, wanted=LAST_HOUR, paging=Paging(limit=100))
+        page = partial(list_rejections, wanted=LAST_HOUR, paging=Paging(limit=PAGE))
         counts = partial(count_rejections, wanted=LAST_HOUR, by="reason")
-        assert len(page(old).items) == len(page(young).items) == 100
-        assert counts(old).rejections == counts(young).rejections == 361
+        assert len(page(old).items) == len(page(young).items) == PAGE
+        assert counts(old).rejections == counts(young).rejections == HOUR_S // 10 + 1
         page_cost = _cost(partial(page, old), partial(page, young), runs=21)
         counts_cost = _cost(partial(counts, old), partial(counts, young), runs=21)
         assert all(each.cause for each in _explained_page(young).items)
@@ -56,12 +59,12 @@ def measure() -> list[Row]:
 
 
 def _explained_page(cluster: Cluster) -> RejectionPage:
-    return list_rejections(cluster, LAST_HOUR, Paging(limit=100), WaitExaminer(cluster))
+    return list_rejections(cluster, LAST_HOUR, Paging(limit=PAGE), WaitExaminer(cluster))
 
 
 def _cost_of_demo_by_cause() -> float:
     with TemporaryDirectory() as folder, chdir(folder):
-        demo.simulate_trace()
+        demo.simulate_trace(DEMO_JOBS)
         return _cost(_count_demo_by_cause, _replay_demo, runs=3)
 
 
@@ -78,7 +81,7 @@ def _replay_demo() -> None:
 def write_record(store: Store, events: int) -> Cluster:
     """Fill a store with the first `events` events of this record."""
     log = EventLog(store, "default")
-    batches = recorded_jobs(nodes=1_000, live_gangs=750)
+    batches = recorded_jobs(nodes=sized(1_000, tiny=10), live_gangs=sized(750, tiny=7))
     while log.head().position < events:
         log.append_all(list(islice(batches, 20)))
     return Cluster.open(store, "default", clock=VirtualClock(log.head().at))

@@ -13,7 +13,7 @@ from contextlib import closing
 from itertools import islice
 from pathlib import Path
 
-from benchmarks.harness import THE_COST, Row
+from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.sample_logs import folded, gpu_jobs
 from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT, encode_state
 from ganger.report.projection import build_projection
@@ -24,9 +24,9 @@ from ganger.store.snapshots import Snapshots
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 
-JOBS = int(os.environ.get("JOBS", "100000"))
-MORE = 100
-RUNS = 3
+JOBS = int(os.environ.get("JOBS", sized("100000", tiny="20")))
+MORE = sized(100, tiny=5)
+RUNS = sized(3, tiny=1)
 
 
 def measure() -> list[Row]:

@@ -7,7 +7,7 @@ from random import Random
 from tempfile import TemporaryDirectory
 
 from benchmarks.busy_dump import Manifest, gpu_gang, gpu_node, with_identity
-from benchmarks.harness import THE_COST, Row
+from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.startup import GANGER, usage_of
 
 QUESTION = ("wanted", "-n", "research", "-f", "dump.json")
@@ -31,7 +31,7 @@ def _ratio(free_nodes: int) -> float:
 
 def _objects(free_nodes: int) -> Iterator[Manifest]:
     """Yield the nodes, running gangs of 4 that are scattered over them, and the waiting gang."""
-    numbers = range(1000, 2000)
+    numbers = range(1000, 1000 + sized(1000, tiny=12))
     names = [f"gpu-{number}" for number in numbers]
     yield from map(gpu_node, names, numbers)
     Random(0).shuffle(names)

@@ -9,6 +9,7 @@ from uuid import NAMESPACE_OID, uuid5
 from msgspec import Raw
 from msgspec.structs import asdict
 
+from benchmarks.harness import sized
 from ganger.domain.events import (
     ClusterObserved,
     GroupAttempted,
@@ -34,14 +35,14 @@ from ganger.store.log import EventLog
 
 GANG = 4
 EVENTS_A_GANG = 2 + 3 * GANG
-LIVE_GANGS = 1_000
+LIVE_GANGS = sized(1_000, tiny=10)
 """How many gangs run at the same time. Each new gang replaces the oldest one."""
-NODES = 500
+NODES = sized(500, tiny=10)
 BORN = "2026-01-01T00:00:00Z"
 
 
 def sample_log(events: int, others: Callable[[], int] = lambda: 0) -> Iterator[Draft]:
-    """The first `events` events of a cluster of 500 nodes with such gangs.
+    """The first `events` events of a cluster of `NODES` nodes with such gangs.
 
     `others` returns how many other events were appended between them so far.
     """

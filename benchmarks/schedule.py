@@ -24,19 +24,18 @@ from http.client import HTTPConnection
 from pathlib import Path
 from typing import Final, NamedTuple
 
-import psutil
-
 from benchmarks import kube
-from benchmarks.harness import THE_COST, Row
+from benchmarks.harness import THE_COST, Row, sized
+from benchmarks.workbench import cpu_s
 from ganger.testing.manifests import Manifest, pod
 from support.api_servers.real_api_server import HOW_TO_INSTALL, free_port, has_programs, wait_until
 from support.commands.serving import GANGER
 from support.real_cluster.cluster import RealCluster, gang_labels, node_of, paused, real_cluster
 
-RUNS: Final = 7
+RUNS: Final = sized(7, tiny=1)
 FEW_NODES: Final = 10
 MANY_NODES: Final = 1_000
-PODS_PER_NODE: Final = 10
+PODS_PER_NODE: Final = sized(10, tiny=1)
 SHORTEST_START_S: Final = 1.0
 """A faster start of kube-scheduler counts as this."""
 LEASE: Final = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/ganger"
@@ -75,16 +74,18 @@ def binding(nodes: int = kube.NODES, gangs: int = kube.GANGS, runs: int = RUNS) 
             for name, each in costs.items():
                 print(f"{name}: {each[-1].seconds:.2f} s, {each[-1].cpu_s:.2f} s of cpu", file=sys.stderr)
     seconds = {name: statistics.median(cost.seconds for cost in each) for name, each in costs.items()}
-    cpu_s = {name: statistics.median(cost.cpu_s for cost in each) for name, each in costs.items()}
+    used_s = {name: statistics.median(cost.cpu_s for cost in each) for name, each in costs.items()}
     what = (
         f"{gangs * kube.SMALL} waiting Pods in gangs of {kube.SMALL} on {nodes:,} nodes, until all are bound"
     )
     reference = f"kube-scheduler, without gangs: {seconds['kube-scheduler']:.1f} s"
     rival = "BASELINE" if "BASELINE" in programs else "kube-scheduler"
-    cpu_ratio = cpu_s["ganger"] / cpu_s[rival]
+    cpu_ratio = used_s["ganger"] / used_s[rival]
     return [
         Row("P70", what, reference, seconds["ganger"] / seconds["kube-scheduler"], THE_COST),
-        Row("P77", "the scheduler's own cpu for that", f"{rival}: {cpu_s[rival]:.1f} s", cpu_ratio, THE_COST),
+        Row(
+            "P77", "the scheduler's own cpu for that", f"{rival}: {used_s[rival]:.1f} s", cpu_ratio, THE_COST
+        ),
     ]
 
 
@@ -186,7 +187,7 @@ def _cost_to_bind(cluster: RealCluster, process: subprocess.Popen[bytes], name: 
                 for each in members
             ],
         )
-        cpu_before_s = _cpu_s(process)
+        cpu_before_s = cpu_s(process.pid)
     start, waiting = time.perf_counter(), set(members)
     bound = {"watch": "true", "fieldSelector": "spec.nodeName!="}
     while waiting:  # the server ends a watch that falls behind
@@ -197,15 +198,10 @@ def _cost_to_bind(cluster: RealCluster, process: subprocess.Popen[bytes], name: 
                     waiting.discard(seen["metadata"]["name"])
                 if not waiting:
                     break
-    cost = _Cost(time.perf_counter() - start, _cpu_s(process) - cpu_before_s)
+    cost = _Cost(time.perf_counter() - start, cpu_s(process.pid) - cpu_before_s)
     process.kill()
     cluster.clear(keep_nodes=True)
     return cost
-
-
-def _cpu_s(process: subprocess.Popen[bytes]) -> float:
-    times = psutil.Process(process.pid).cpu_times()
-    return float(times.user + times.system)
 
 
 def _create(cluster: RealCluster, manifests: list[Manifest]) -> None:

@@ -15,7 +15,7 @@ from typing import Final
 from urllib.error import HTTPError
 from urllib.request import urlopen
 
-from benchmarks.harness import Row
+from benchmarks.harness import Row, sized
 from benchmarks.indexed_jobs import JOBS, ROOM, JobsApiServer, job_of_pod, key_of, pod_of_job
 from benchmarks.listed_pods import DELETING, RUNNING, SUCCEEDED
 from ganger.domain.kube.kinds import POD
@@ -23,9 +23,9 @@ from support.api_servers.scripted_api_server import write_kubeconfig
 from support.commands.serving import GANGER
 from support.real_cluster.cluster import node_of
 
-PODS: Final = 50_000
+PODS: Final = sized(50_000, tiny=2 * (ROOM + 8))
 GANG: Final = 4
-WAVE: Final = 200
+WAVE: Final = sized(200, tiny=ROOM + 8)
 
 
 def measure(pods: int = PODS) -> list[Row]:

@@ -5,7 +5,7 @@ import time
 from collections.abc import Callable
 from typing import Final
 
-from benchmarks.harness import THE_COST, Row, median_ratio
+from benchmarks.harness import THE_COST, Row, median_ratio, sized
 from ganger.domain.cycle import decide
 from ganger.domain.default_configuration import default_policy_config
 from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER
@@ -13,11 +13,11 @@ from ganger.testing.manifests import Manifest, group, node, pod
 from ganger.testing.memory_log import MemoryLog
 from support.reference.roles import World, draw_world, fits, manifests_of
 
-NODES: Final = 5_000
+NODES: Final = sized(5_000, tiny=120)
 ROLES: Final = {"prefill": (3, 16), "decode": (2, 12), "rollout": (2, 7)}
 """The GPUs and cpu of each role. One Pod of each fills a node with 7 free GPUs, and no other mix does."""
-IN_ROLE: Final = 334
-SEEDS: Final = 2_000
+IN_ROLE: Final = sized(334, tiny=10)
+SEEDS: Final = sized(2_000, tiny=50)
 
 
 def measure() -> list[Row]:

@@ -5,7 +5,7 @@ import tracemalloc
 from itertools import count, islice
 from typing import Final
 
-from benchmarks.harness import AS_FAST, Row, median_ratio
+from benchmarks.harness import AS_FAST, Row, median_ratio, sized
 from benchmarks.sample_logs import BORN, EVENTS_A_GANG, GANG, folded, running
 from benchmarks.workbench import scratch_store
 from ganger.domain.kube.times import SECOND, parse_rfc3339
@@ -15,8 +15,8 @@ from ganger.store.append import EventBatch
 from ganger.store.log import EventLog
 from ganger.store.snapshots import Snapshots
 
-NODES: Final = 5_000
-PODS: Final = 150_000
+NODES: Final = sized(5_000, tiny=10)
+PODS: Final = sized(150_000, tiny=40)
 _AT_ONCE: Final = 500
 
 

@@ -9,7 +9,7 @@ from statistics import median
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
-from benchmarks.harness import THE_COST, Row
+from benchmarks.harness import THE_COST, Row, sized
 from ganger.store.engine import open_store
 from ganger.testing.manifests import group, node, pod
 from ganger.worker.clocks import SystemClock
@@ -17,7 +17,7 @@ from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
 from support.paths import REPO
 
-RUNS = 10
+RUNS = sized(10, tiny=1)
 REFERENCE = "import numpy, sqlalchemy"
 GANGER = "from ganger.cli.main import main; main()"
 ROWS = (
@@ -82,7 +82,7 @@ class Usage(NamedTuple):
 
 def median_usages(folder: str, *commands: tuple[str, ...], runs: int = 5) -> Iterator[Usage]:
     """Yield for each of ganger's `commands` the medians of alternating runs."""
-    rounds = [[usage_of((GANGER, *each), folder) for each in commands] for _ in range(runs)]
+    rounds = [[usage_of((GANGER, *each), folder) for each in commands] for _ in range(sized(runs, tiny=1))]
     for usages in zip(*rounds, strict=True):
         seconds = median(each.seconds for each in usages)
         yield Usage(seconds, median(each.mebibytes for each in usages), usages[0].output)

@@ -6,16 +6,17 @@ from tempfile import TemporaryDirectory
 from typing import Final
 from urllib.request import urlopen
 
-from benchmarks.harness import THE_COST, Row
+from benchmarks.demo_trace import DEMO_JOBS
+from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.rejections import OLD_EVENTS, YOUNG_EVENTS, write_record
 from benchmarks.startup import GANGER, usage_of
 from benchmarks.workbench import cpu_s, serving
 from examples import demo
 from ganger.store.engine import open_store
 
-RUNS: Final = 3
-REQUESTS: Final = 20
-"""One page takes too little time for the kernel's count of CPU time."""
+RUNS: Final = sized(3, tiny=1)
+REQUESTS: Final = sized(20, tiny=1)
+"""One page is so quick that it gives mostly noise."""
 
 
 def measure() -> list[Row]:
@@ -25,7 +26,7 @@ def measure() -> list[Row]:
 
 
 def _measure_command(folder: str) -> list[Row]:
-    demo.simulate_trace()
+    demo.simulate_trace(DEMO_JOBS)
     command = (GANGER, "--store", demo.STORE, "replay")
     pairs = [(usage_of((*command, "--steps"), folder), usage_of(command, folder)) for _ in range(RUNS)]
     with_steps, plain = zip(*pairs, strict=True)

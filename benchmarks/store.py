@@ -17,7 +17,7 @@ from eventsourcing.sqlite import SQLiteApplicationRecorder, SQLiteDatastore
 from sqlalchemy import make_url
 
 from benchmarks.databases import postgres
-from benchmarks.harness import AS_FAST, Row, median_ratio
+from benchmarks.harness import AS_FAST, Row, median_ratio, sized
 from benchmarks.sample_logs import sample_log
 from ganger.domain.events.envelope import Draft, canonical_json
 from ganger.store.append import EventBatch, PendingAppends
@@ -29,12 +29,12 @@ from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.requests import RequestBatcher, RequestReply
 
-BATCH = 1000
-BATCHES = 10
+BATCH = sized(1000, tiny=20)
+BATCHES = sized(10, tiny=1)
 """How many batches of `BATCH` events a run has."""
-RUNS = 5
+RUNS = sized(5, tiny=1)
 CALLERS = 16
-SINGLES = 480
+SINGLES = sized(480, tiny=16)
 """How many appends of one event a run has."""
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, Final
 
-from benchmarks.harness import THE_COST, Row, median_ratio
+from benchmarks.harness import THE_COST, Row, median_ratio, sized
 from benchmarks.workbench import scratch_store
 from ganger.audit.story.story import build_story_page
 from ganger.domain.kube.kinds import find_kind
@@ -25,8 +25,9 @@ from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
 from support.running.observed import observed, refused
 
-FEW, MANY = 250, 2_500
-RUNS: Final = 9
+FEW: Final = sized(250, tiny=2)
+MANY: Final = sized(2_500, tiny=4)
+RUNS: Final = sized(9, tiny=1)
 NO_GPU: Final = "0/1 nodes are available: 1 Insufficient nvidia.com/gpu."
 
 

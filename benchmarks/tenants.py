@@ -11,12 +11,12 @@ from tempfile import TemporaryDirectory
 from typing import Final
 from urllib.request import Request, urlopen
 
-from benchmarks.harness import THE_COST, Row
+from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.rejections import OLD_EVENTS, YOUNG_EVENTS, write_record
 from benchmarks.workbench import cpu_s, serving
 from ganger.store.engine import open_store
 
-RUNS: Final = 3
+RUNS: Final = sized(3, tiny=1)
 TENANT_TOKEN: Final = "the-token-of-a-tenant"
 ADMIN_TOKEN: Final = "the-token-of-an-administrator"
 

@@ -7,7 +7,7 @@ import time
 from itertools import count
 from typing import Final
 
-from benchmarks.harness import AS_FAST, Row, median_ratio
+from benchmarks.harness import AS_FAST, Row, median_ratio, sized
 from benchmarks.kube import NODES, nodes, seconds_to_bind_all
 from benchmarks.placement import shape
 from benchmarks.workbench import gang, scratch_store
@@ -23,18 +23,18 @@ from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
 
 RACK: Final = "topology.kubernetes.io/rack"
-RACKS: Final = 200
+RACKS: Final = sized(200, tiny=10)
 IN_RACK: Final = 25
 PODS: Final = 64
 CPU, MEMORY = 4000, 8 * 2**30
 """The requests of each Pod of the gang."""
 
-GANGS: Final = 300
+GANGS: Final = sized(300, tiny=3)
 SMALL: Final = 4
 IN_LARGE_RACK: Final = 50
-RUNS: Final = 5
+RUNS: Final = sized(5, tiny=1)
 
-TREES: Final = 1_500
+TREES: Final = sized(1_500, tiny=3)
 CHILDREN: Final = ("a", "b")
 IN_CHILD: Final = 3
 

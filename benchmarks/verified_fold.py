@@ -14,7 +14,7 @@ from statistics import median
 from tempfile import TemporaryDirectory
 from typing import Final
 
-from benchmarks.harness import THE_COST, Row
+from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.job_record import JobRecord
 from benchmarks.sample_logs import filled, sample_log
 from ganger.store.engine import open_store
@@ -22,8 +22,8 @@ from ganger.store.files.archive import export_log
 from ganger.store.log import EventLog
 from support.objects.build import VIRTUAL_START_US
 
-EVENTS: Final = 100_000
-RUNS: Final = 7
+EVENTS: Final = sized(100_000, tiny=500)
+RUNS: Final = sized(7, tiny=1)
 
 _IMPORT: Final = """
 import sys

@@ -5,10 +5,10 @@ from statistics import median
 from tempfile import TemporaryDirectory
 
 from benchmarks.busy_dump import write_dump
-from benchmarks.harness import THE_COST, Row
+from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.startup import GANGER, usage_of
 
-RUNS = 3
+RUNS = sized(3, tiny=1)
 WHY = (GANGER, "why", "wanted", "-n", "research", "-f")
 DUMPS = {"500.json": 500, "1000.json": 1000, "5000.json": 5000, "pods.json": 1475, "pods.yaml": 1475}
 """Files by their nodes; 1,475 nodes have 20,000 Pods."""
@@ -25,7 +25,7 @@ def measure() -> list[Row]:
     """Medians of alternating runs."""
     with TemporaryDirectory() as folder:
         for name, nodes in DUMPS.items():
-            write_dump(Path(folder, name), nodes)
+            write_dump(Path(folder, name), sized(nodes, tiny=20))
         usage_of(COMMANDS["500.json"], folder)  # compiles
         runs = [{name: usage_of(each, folder) for name, each in COMMANDS.items()} for _ in range(RUNS)]
     cpu = {name: median(run[name].seconds for run in runs) for name in COMMANDS}

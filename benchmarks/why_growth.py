@@ -11,12 +11,12 @@ from statistics import median
 from tempfile import TemporaryDirectory
 from typing import Final
 
-from benchmarks.harness import THE_COST, Row
+from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.kueue_sweep import TEAM, plain_job
 from benchmarks.startup import GANGER, usage_of
 from ganger.testing.manifests import Manifest, group, node, pod
 
-RUNS: Final = 11
+RUNS: Final = sized(11, tiny=1)
 """A small job takes less time than the start of the process, so fewer runs give mostly noise."""
 _UNBOUND_CLAIM: Final = str(Path(__file__).with_name("unbound_claim.jsonl.zst"))
 
@@ -59,8 +59,9 @@ def _full_nodes(count: int, gpus: int) -> Iterator[Manifest]:
 
 
 def _growth(objects_of: Callable[[int], Iterator[Manifest]], job: str, small: int, large: int) -> float:
+    sizes = sized((1, small, large), tiny=(1, 2, 4))
     with TemporaryDirectory() as folder:
-        files = [_saved(Path(folder, f"{size}.json"), objects_of(size)) for size in (1, small, large)]
+        files = [_saved(Path(folder, f"{size}.json"), objects_of(size)) for size in sizes]
         commands = [(GANGER, "why", job, "-n", TEAM, "-f", file) for file in files]
         commands[0] += ("--deadline", "0")
         start_s, small_s, large_s = _median_cpu(commands)
@@ -72,7 +73,9 @@ def _whatif_growth(free_nodes: int) -> float:
     jobs = [plain_job(f"new-{number}", 0, None)[0] | {"status": {}} for number in range(500)]
     with TemporaryDirectory() as folder:
         cluster = _saved(Path(folder, "cluster.json"), [*_full_nodes(9, gpus=8), *free])
-        files = [_saved(Path(folder, f"{size}.json"), jobs[:size]) for size in (1, 250, 500)]
+        files = [
+            _saved(Path(folder, f"{size}.json"), jobs[:size]) for size in sized((1, 250, 500), tiny=(1, 2, 4))
+        ]
         whatif = GANGER, "whatif", "--from", cluster, "--deadline", "600", "-f"
         start_s, small_s, large_s = _median_cpu([(*whatif, file) for file in files])
     return (large_s - start_s) / (small_s - start_s)
@@ -80,7 +83,7 @@ def _whatif_growth(free_nodes: int) -> float:
 
 def _quota_cost() -> float:
     nodes = [node(f"free-{number}", cpu=96, memory="1Ti", gpu=8) for number in range(64)]
-    jobs = [plain_job(f"new-{number}", 0, None)[0] | {"status": {}} for number in range(400)]
+    jobs = [plain_job(f"new-{number}", 0, None)[0] | {"status": {}} for number in range(sized(400, tiny=4))]
     metadata, hard = {"name": "gpus", "namespace": TEAM}, {"requests.nvidia.com/gpu": "1000"}
     quota = {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": metadata, "spec": {"hard": hard}}
     with TemporaryDirectory() as folder:

@@ -5,12 +5,12 @@ from statistics import median
 from tempfile import TemporaryDirectory
 
 from benchmarks.busy_dump import write_dump
-from benchmarks.busy_store import write_store
-from benchmarks.harness import THE_COST, Row
+from benchmarks.busy_store import GANGS, write_store
+from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.startup import GANGER, usage_of
 
-RUNS = 3
-IN_LINE = (GANGER, "--store", "ganger.db", "why", "queued-100", "-n", "research")
+RUNS = sized(3, tiny=1)
+IN_LINE = (GANGER, "--store", "ganger.db", "why", f"queued-{GANGS // 2}", "-n", "research")
 COMMANDS = {
     "in line": IN_LINE,
     "no search": (*IN_LINE, "--deadline", "0"),
@@ -23,7 +23,7 @@ def measure() -> list[Row]:
     """Medians of alternating runs."""
     with TemporaryDirectory() as folder:
         write_store(Path(folder, "ganger.db"))
-        write_dump(Path(folder, "pods.json"), 1475)
+        write_dump(Path(folder, "pods.json"), sized(1475, tiny=20))
         usage_of(IN_LINE, folder)  # compiles
         runs = [{name: usage_of(each, folder) for name, each in COMMANDS.items()} for _ in range(RUNS)]
     cpu = {name: median(run[name].seconds for run in runs) for name in COMMANDS}

@@ -1,8 +1,8 @@
 """What several benchmarks set up: a store, a server, and gangs of equal Pods."""
 
-import os
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
@@ -45,9 +45,9 @@ def serving(
 
 
 def cpu_s(process: int) -> float:
-    """The cpu time of a process in seconds."""
-    fields = Path(f"/proc/{process}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+    """The cpu time of a process in seconds. /proc counts only hundredths, so a quick request would cost 0."""
+    clock = (~process << 3) | 2  # what clock_getcpuclockid(3) returns on Linux; Python lacks that function
+    return time.clock_gettime(clock)
 
 
 def peak_mib(process: int) -> float:

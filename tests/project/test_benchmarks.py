@@ -1,17 +1,117 @@
-"""The benchmarks: `make bench` runs them; tests check their imports and the table."""
+"""The benchmarks: `make bench` runs them; tests run each at a tiny size, and check the table."""
 
-import importlib
+import json
+import math
+import os
 import re
+import shutil
+import subprocess
+import sys
+from collections import Counter
+from pathlib import Path
 
 import pytest
 
 from benchmarks.__main__ import MODULES, main
-from benchmarks.harness import THE_COST, Row
+from benchmarks.harness import THE_COST, Row, sized
+from support.api_servers.real_api_server import needs_assets
+from support.commands import forking
+from support.commands.serving import GANGER
+from support.pages.browser import NAMES
+from support.paths import DATA, REPO, TESTS
+from support.suite.programs import NOT_INSTALLED, POSTGRESQL, find_postgres
+
+needs_postgres = pytest.mark.skipif(find_postgres() is None, reason=NOT_INSTALLED + POSTGRESQL)
+needs_browser = pytest.mark.skipif(not any(map(shutil.which, NAMES)), reason="no browser is installed")
+
+NEEDS = {
+    "backlog_scheduler": [needs_assets],
+    "clusters": [needs_postgres],
+    "mixed_load": [needs_postgres],
+    "next_runs": [needs_assets],
+    "old_log": [needs_assets, needs_postgres],
+    "open_pages": [needs_browser],
+    "plan_error": [needs_assets],
+    "schedule": [needs_assets],
+    "store": [needs_postgres],
+}
+
+# A benchmark reads its sizes when it is imported, and changes limits of its process. So each gets its own.
+MEASURE = """
+import importlib, json, pathlib, sys
+repo, name, result = sys.argv[1:]
+sys.path.insert(0, repo)
+rows = importlib.import_module(f"benchmarks.{name}").measure()
+pathlib.Path(result).write_text(json.dumps([(row.id, row.ratio) for row in rows]))
+"""
+
+OWN_SETTINGS = ("GANGER_", "BASELINE", "JOBS", "RECORDS", "TRACES")
+"""The variables by which a shell could give a benchmark another store, program or load."""
+
+QUEUES = """
+apiVersion: kueue.x-k8s.io/v1beta2
+kind: ClusterQueue
+metadata: {name: research}
+spec:
+  namespaceSelector: {}
+  resourceGroups:
+  - coveredResources: [cpu, memory, nvidia.com/gpu]
+    flavors:
+    - name: h100
+      resources:
+      - {name: cpu, nominalQuota: 64}
+      - {name: memory, nominalQuota: 512Gi}
+      - {name: nvidia.com/gpu, nominalQuota: 8}
+"""
 
 
-@pytest.mark.parametrize("name", MODULES)
-def test_a_benchmark_can_be_imported(name: str) -> None:
-    assert callable(importlib.import_module(f"benchmarks.{name}").measure)
+def inputs_of(name: str, folder: Path) -> dict[str, str]:
+    """Write what a benchmark needs from outside for all its rows, and return the variables that name it."""
+    folder.mkdir()
+    if name == "verified_fold":
+        return {"BASELINE": str(GANGER)}
+    if name == "plan":
+        (folder / "nodes.csv").write_text("name,gpu,queue\nn0,8,vision\nn1,8,speech\n")
+        (folder / "jobs.csv").write_text(
+            "job,submit_s,duration_s,gpu,queue\na,0,60,8,vision\nb,1,60,8,vision\nc,2,60,8,speech\n"
+        )
+        return {"TRACES": str(folder)}
+    if name == "plan_queues":
+        record = DATA / "recordings" / "clusters" / "foreign" / "kueue" / "preempted.jsonl.zst"
+        for queues in ("first", "second"):
+            shutil.copy(record, folder / f"{queues}.jsonl.zst")
+            (folder / f"{queues}.yaml").write_text(QUEUES)
+        return {"RECORDS": str(folder)}
+    return {}
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(sys.platform != "linux", reason="the benchmarks read the cost of processes from Linux")
+@pytest.mark.parametrize("name", [pytest.param(name, marks=NEEDS.get(name, ())) for name in MODULES])
+def test_a_benchmark_gives_its_rows_at_a_tiny_size(name: str, tmp_path: Path) -> None:
+    variables = {key: value for key, value in os.environ.items() if not key.startswith(OWN_SETTINGS)}
+    variables |= {"BENCH_SIZE": "tiny", "PYTHONPATH": str(TESTS), "XDG_CACHE_HOME": str(tmp_path / "cache")}
+    variables |= inputs_of(name, tmp_path / "inputs")
+    result = tmp_path / "rows.json"
+
+    command = [*forking.python(), "-c", MEASURE, REPO, name, result]
+    subprocess.run(command, cwd=tmp_path, env=variables, check=True)
+
+    rows = json.loads(result.read_text())
+    assert {row_id for row_id, _ in rows} == set(MODULES[name])
+    assert all(math.isfinite(ratio) for _, ratio in rows), rows
+
+
+def test_a_load_has_its_real_size_unless_a_tiny_one_is_asked_for(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv("BENCH_SIZE", raising=False)
+    assert sized(5_000, tiny=2) == 5_000
+    monkeypatch.setenv("BENCH_SIZE", "tiny")
+    assert sized(5_000, tiny=2) == 2
+
+
+def test_no_two_benchmarks_have_the_same_row_id() -> None:
+    uses = Counter(row_id for rows in MODULES.values() for row_id in rows)
+    assert [row_id for row_id, count in uses.items() if count > 1] == []
 
 
 @pytest.mark.parametrize(("only", "shown"), [("cycle", ["1.40", "1.20"]), ("P16", ["1.40"])])
