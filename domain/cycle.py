@@ -416,10 +416,11 @@ def _unused_claim_deallocations(state: State, refused: GroupOutcome) -> tuple[De
 
 
 def _retry_tree_without_victims(state: State, root: GroupToTry, usage: NodeUsage) -> Rerun:
-    """Try to place the group tree again, with the preemption victims removed. Restores `usage` afterwards.
+    """Try the tree on a `usage` from which the caller has removed the victims. Leaves `usage` as it was.
 
-    The Pods of a PodGroup that then failed, by itself or with its parent, also count as placed:
-    kube-scheduler 1.37.2 includes them when it checks which victims can be reprieved.
+    A tree can succeed although one of its PodGroups fails, by itself or with its parent. The Pods that fitted
+    before that failure also count as placed: kube-scheduler 1.37.2 includes them when it checks which victims
+    can be reprieved.
     """
     outcome = fit_tree(state, root, usage)
     if not outcome.succeeded:

@@ -161,7 +161,7 @@ def _apply_pod_added(state: State, added: ev.PodAdded, position: int, at: int) -
 def _apply_pod_updated(state: State, updated: ev.PodUpdated, position: int, at: int) -> None:
     pod = require_pod(state, updated.key, None)
     pod.revision = position
-    if updated.spared:
+    if updated.spared:  # its eviction was called off
         observed.undo_eviction(state, pod, position)
     elif updated.wait is not None:
         observed.record_wait(state, pod, updated.wait, position, at)

@@ -3,6 +3,9 @@
 A *stream* is the log of one cluster, and its *head* is its newest event. A *subject* names an object that an
 event concerns, such as `Pod/default/a`. Begin with `append`, `_append_locked` and `read`.
 
+The ways to read differ at a damaged event. `read` raises DamagedEvent, and `scan` yields the damage in place
+of the event. `history` and `search_positions` raise it, too, but skip it in a block of `skipping_damage`.
+
 An append is one transaction, which moves the stream's head. Either it locks the stream first, or it is a
 single statement that does nothing if the head has moved. So positions have no gaps, and an event never
 changes once it is committed. A read therefore needs no lock, and can use a transaction for each page. Only

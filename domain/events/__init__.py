@@ -254,7 +254,7 @@ def subjects_of_event(payload: Payload) -> tuple[str, ...]:
 
 
 def subject_of_read_object(payload: ObjectObserved | ObjectGone) -> str:
-    """Return the subject of the event's object, whose kind has no API group: `Job/ml/train`."""
+    """Return the subject of the event's object. It leaves out the kind's API group: `Job/ml/train`."""
     kind, _, _api_group = payload.kind.partition(".")
     return f"{kind}/{payload.key}"
 

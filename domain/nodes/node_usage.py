@@ -479,8 +479,9 @@ class NodeUsage:
                 self.claims.unreserve(shape.claimant, row)
             shape = shape.without_claims
         self._add_usage(rows, shape, -1)
-        for row in rows if shape.host_ports else ():
-            self._copy_ports_if_shared().release(self.columns.names[row], shape.host_ports)
+        if shape.host_ports:
+            for row in rows:
+                self._copy_ports_if_shared().release(self.columns.names[row], shape.host_ports)
 
     def forget_all(self, counts: Mapping[int, int], shape: PodShape) -> None:
         """Remove equal Pods, assumed or running, from nodes. `counts` has their number by node index.

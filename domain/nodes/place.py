@@ -236,20 +236,23 @@ class _LookAhead:
         """By row, the scores of the Pods from number `_LOOKAHEAD_PODS` on, as far as they are known."""
 
     def record_placement(self, row: int) -> None:
+        """Count one more Pod on a node. Close the node if it is full, else set its score for the next Pod."""
         self._left[row] -= 1
         if self._left[row] == 0:
             self.open[row] = False
             return
         placed = self._placed[row] = self._placed.get(row, 0) + 1
+        # The scores for a node's first Pods are computed for all nodes at once.
         if placed < _LOOKAHEAD_PODS:
-            if placed == len(self._levels):
+            if placed == len(self._levels):  # it is the first node with so many
                 self._levels.append(
                     self._resource_scores_for_nth_pod(self._every, np.full_like(self._every, placed))
                 )
             self.points[row] = self._levels[placed][row]
             return
-        deeper = self._deeper.get(row, self.points[:0])
-        if placed - _LOOKAHEAD_PODS == len(deeper):
+        # Those for later Pods are computed for this node alone, many Pods ahead.
+        deeper = self._deeper.get(row, self.points[:0])  # at first an empty array of the scores' type
+        if placed - _LOOKAHEAD_PODS == len(deeper):  # the known scores are used up
             steps = np.arange(placed, _LOOKAHEAD_GROWTH * placed)
             deeper = self._deeper[row] = np.concatenate(
                 [deeper, self._resource_scores_for_nth_pod(np.full_like(steps, row), steps)]

@@ -36,19 +36,25 @@ class Diagnosis(msgspec.Struct, frozen=True):
 
 
 def diagnose_unschedulable(usage: NodeUsage, shape: PodShape) -> Diagnosis:
+    """Run the filters for a shape that fits on no node, and collect why they refuse it."""
     evaluation = run_filters(usage, shape)
-    helpable = ~(evaluation.unresolvable | evaluation.feasible)
-    refusal = no_nodes_available_text(len(usage), evaluation.counts_by_reason(), evaluation.prefilter)
-    claims, pod = usage.claims, shape.claimant
+    preemption_may_help = ~(evaluation.unresolvable | evaluation.feasible)
+    if evaluation.failed:
+        message = str(evaluation.prefilter)  # it has the error of any filter, not only of PreFilter
+    else:
+        message = no_nodes_available_text(len(usage), evaluation.counts_by_reason(), evaluation.prefilter)
+    deallocations: tuple[DevicesDeallocated, ...] = ()
+    if usage.claims and shape.claimant:  # only a Pod with claims has any to free
+        deallocations = tuple(usage.claims.post_filter(shape.claimant, evaluation.verdicts))
     return Diagnosis(
-        message=str(evaluation.prefilter) if evaluation.failed else refusal,
+        message=message,
         nodes=_refusal_reasons_with_counts(usage, evaluation),
         requests=shape.requests,
         resources=tuple(_free_resource_finding(usage, name, asked) for name, asked in shape.requests),
         total=len(usage),
-        resolvable=frozenset(compress(usage.names, helpable.tolist())),
+        resolvable=frozenset(compress(usage.names, preemption_may_help.tolist())),
         failed=evaluation.failed,
-        deallocations=tuple(claims.post_filter(pod, evaluation.verdicts)) if claims and pod else (),
+        deallocations=deallocations,
     )
 
 

@@ -130,13 +130,15 @@ def _veto_useless_preemption(
 
 def choose_victims_by_reprieve(state: State, group: ClearedGroup) -> VictimChoice:
     """Choose victims as kube-scheduler does: fix the group's nodes, and evict only the Pods in its way."""
-    _, pods, units, usage, rerun, _ = group
+    units, usage, rerun = group.units, group.usage, group.rerun
     placed = [(shape, row) for _, shape, row in rerun.placed]
     if usage.claims is not None:
-        # As in 1.37.2, PreFilter has run without the units. So the user of a ReadWriteOncePod claim can stay.
+        # As in kube-scheduler 1.37.2, a plugin that has nothing to check without the units is not asked when
+        # they come back. So a unit can stay although it uses a ReadWriteOncePod claim that the group needs.
         usage.claims.skip_idle_plugins(shape.claimant for shape, _ in placed if shape.claimant is not None)
     violators = count_budget_violations(budget_allowances(state), units)
-    victims = find_victims(state, usage, units, violators, placed, rules=inter_pod_rules_apply(state, pods))
+    rules = inter_pod_rules_apply(state, group.pods)
+    victims = find_victims(state, usage, units, violators, placed, rules=rules)
     return VictimChoice(victims, {pod.key: usage.names[row] for pod, _, row in rerun.placed})
 
 

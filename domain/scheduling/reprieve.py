@@ -227,8 +227,9 @@ class PreemptorClaims:
         self._usage = usage
         self._claims = claims.copy_for_nodes(usage.columns)
         self._on_row: dict[int, list[str]] = {}
+        """The keys of the preemptor's Pods that have volumes, by the row of their node."""
         self._rivals: dict[str, list[int]] = {}
-        """The rows of the preemptor's Pods that need a claim for one Pod, by the Pod that uses it now."""
+        """For each Pod that uses a ReadWriteOncePod claim, the rows of the preemptor's Pods that need it."""
         for shape, row in placed:
             if shape.claimant and (volumes := claims.claimant(shape.claimant).volumes):
                 self._on_row.setdefault(row, []).append(shape.claimant)
@@ -347,14 +348,18 @@ def victims_left_after_reprieve(
     can_stay: Callable[[DisruptionUnit], bool],
     order: SparingOrder | None = None,
 ) -> list[DisruptionUnit]:
-    """Return the `units` that cannot stay, the most important first. `can_stay` is called once for each.
+    """Return the `units` that cannot stay, the most important first.
 
-    Without an `order`, units that would violate a budget come first, then the more important units.
+    `can_stay` is called once for each unit, and an earlier unit has the better chance. The calls follow
+    `order`. Without one, they begin with the `violators` of a budget, and otherwise go by importance.
     """
     ranked = sorted(units, key=DisruptionUnit.importance_key)
-    # The sort is stable, so the violators and the others each keep the order of importance.
-    chances = sorted(ranked, key=lambda unit: unit.name not in violators) if violators else ranked
-    victims = {unit.name for unit in (order(ranked) if order else chances) if not can_stay(unit)}
+    in_turn: Iterable[DisruptionUnit] = ranked
+    if order:
+        in_turn = order(ranked)
+    elif violators:  # the sort is stable, so the violators and the others each keep the order of importance
+        in_turn = sorted(ranked, key=lambda unit: unit.name not in violators)
+    victims = {unit.name for unit in in_turn if not can_stay(unit)}
     return [unit for unit in ranked if unit.name in victims]
 
 

@@ -8,6 +8,10 @@ condition. Otherwise the lane is GATED.
 One gated Pod gates its whole entity, even if the others could reach minCount, since all Pods of a tree move
 through the queue together.
 
+Some checks depend on the kind of cluster. `state.observed` is set for every real cluster, and
+`state.schedules` only for one that ganger schedules. In a simulated cluster, a gang that is declared by
+labels has the rules of `ganger schedule`, too (`has_rules_of_ganger_schedule`).
+
 Source: kube-scheduler 1.37, plugins SchedulingGates, DynamicResources and GangScheduling; KEP-4671, KEP-6012.
 """
 

@@ -35,13 +35,18 @@ def will_end(state: State, pod: Pod, of_kind: EndOfKind = lambda _: None) -> boo
 
 
 def _declared_end(objects: ReadObjects, pod: Pod, of_kind: EndOfKind) -> bool | None:
-    job, declared = pod.operator_job or controller_of(pod), None
+    """Return whether the Pod ends, by the highest of its owners that declares it; None if none does."""
+    job = pod.operator_job or controller_of(pod)
     if pod.operator_job and find_job(objects, pod.operator_job) is None:
         job = operator_job_of(objects, pod)  # a label can name a job further up
+    declared: bool | None = None
     for _ in range(_MAX_OWNERS):
         if not job or (found := find_job(objects, job)) is None:
             break
-        logged, owner = end_and_operator_of(found)
-        ends = of_kind(job.partition("/")[0]) if logged is None else logged
-        declared, job = declared if ends is None else ends, owner
+        ends, owner = end_and_operator_of(found)
+        if ends is None:  # an older log does not have the declaration
+            ends = of_kind(job.partition("/")[0])
+        if ends is not None:
+            declared = ends
+        job = owner
     return declared

@@ -318,13 +318,20 @@ def owner_pod_uid(metadata: Metadata) -> str | None:
 
 
 def operator_job_in(references: msgspec.Raw, key: str) -> str | None:
-    """Return the custom resource that controls the object `key`, as `Kind.group/namespace/name`, or None."""
-    for each in sorted(
-        _parse_owner_references(bytes(references), b"."), key=lambda each: not each.controller
-    )[:1]:
-        if "." in (group := each.api_version.rpartition("/")[0]):
-            return intern(f"{each.kind}.{group}/{key.partition('/')[0]}/{each.name}")
-    return None
+    """Return the custom resource that controls the object `key`, as `Kind.group/namespace/name`, or None.
+
+    If no owner is marked as the controller, the first owner counts. The API group of a custom resource has a
+    dot, unlike `batch` and `apps`.
+    """
+    owners = _parse_owner_references(bytes(references), b".")
+    if not owners:
+        return None
+    owner = next((each for each in owners if each.controller), owners[0])
+    group, _, _version = owner.api_version.rpartition("/")
+    if "." not in group:
+        return None
+    namespace, _, _name = key.partition("/")
+    return intern(f"{owner.kind}.{group}/{namespace}/{owner.name}")
 
 
 def service_subject_in(metadata: Metadata) -> str | None:

@@ -75,7 +75,10 @@ def _waits_elsewhere(state: State, pod: Pod) -> bool:
 
 
 def _sum_pending_requests(state: State, foreign: Iterable[Pod]) -> tuple[dict[str, int], int]:
-    """Return the summed requests of all pending Pods, by resource, and the number of these Pods."""
+    """Return the summed requests of all pending Pods, by resource, and the number of these Pods.
+
+    `foreign` are the pending Pods of other schedulers, which are not in the queue.
+    """
     requested: dict[str, int] = {}
     pods = 0
     waiting = (pod.spec for entity in state.queue.entities.values() for pod in state.pending_pods_of(entity))

@@ -100,7 +100,7 @@ def _find_existing_volume(
 
     None means that a new volume is needed. An unreachable pre-bound volume gives a NoVolumeReason.
     """
-    if claim.selected_node is not None:
+    if claim.selected_node is not None:  # the selection has already asked for a new volume on that node
         return None
     if claim.volume is not None:
         # No new volume instead: the PV controller binds the claim to this one in any case.
@@ -110,15 +110,14 @@ def _find_existing_volume(
             if node_matches_terms(own.affinity, node.labels)
             else NoVolumeReason.SET_ASIDE
         )
-    used = [source.volume for source in earlier]
-    groups = objects.cached("PersistentVolume", _index_available_volumes, claim.request).item_groups_for_node(
-        node.labels
+    used = [offer.volume for offer in earlier]
+    available = objects.cached("PersistentVolume", _index_available_volumes, claim.request)
+    # Volumes with equal node affinity are a group, sorted by size and name. So its first free one is best.
+    best_of_groups = (
+        next((volume for volume in group if volume.name not in taken and volume.name not in used), None)
+        for group in available.item_groups_for_node(node.labels)
     )
-    firsts = (
-        next((one for one in group if one.name not in taken and one.name not in used), None)
-        for group in groups
-    )
-    best = min(filter(None, firsts), key=lambda volume: (volume.size, volume.name), default=None)
+    best = min(filter(None, best_of_groups), key=lambda volume: (volume.size, volume.name), default=None)
     return None if best is None else VolumeOffer(best.name, best.size)
 
 

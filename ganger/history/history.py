@@ -323,9 +323,9 @@ def newest_event_of(
     log: EventLog, kind: str | tuple[str, ...], subject: str, *, after: int = 0, until: int
 ) -> StoredEvent | None:
     """Return an object's newest log event of the given types in a range of positions; None if none."""
-    kinds = (kind,) if isinstance(kind, str) else kind
+    event_types = (kind,) if isinstance(kind, str) else kind
     concerning = log.history(subject, after=after, until=until, newest_first=True)
-    return next((stored for stored in concerning if stored.type in kinds), None)
+    return next((stored for stored in concerning if stored.type in event_types), None)
 
 
 def decode_attempt(stored: StoredEvent) -> GroupAttempted:

@@ -3,6 +3,9 @@
 Each step reads new events of the log, lets the simulated nodes or controllers act, or decides for the first
 entities in the queue. A decision is one batch. If many entities wait, a run of decisions shares one
 transaction. If another process has written in the meantime, the work is done again while that process waits.
+
+`Decider` makes and commits the decisions, for a simulated or a real cluster. `Worker` extends it with the
+kubelets and controllers of a simulated one. Begin with `Worker.step` and `Decider.schedule_due_entities`.
 """
 
 import math

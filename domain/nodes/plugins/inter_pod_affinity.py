@@ -124,9 +124,12 @@ def _pod_term_text(term: PodTerm) -> str:
 def _nodes_meeting_affinity(counts: TopologyCounts, size: int) -> Mask:
     """Return a mask of the nodes that satisfy the Pod's required affinity to other Pods."""
     fit = np.ones(size, dtype=np.bool_)
-    begins = _is_first_self_affine_pod(counts)
+    is_first = _is_first_self_affine_pod(counts)
     for tally in counts.needed:
-        fit &= (tally.domains >= 0) if begins else (tally.by_node > 0)
+        if is_first:  # or Pods that need each other could never start
+            fit &= tally.domains >= 0  # the node has the topology label
+        else:
+            fit &= tally.by_node > 0  # the node's domain has a matching Pod
     return fit
 
 

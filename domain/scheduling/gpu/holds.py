@@ -115,19 +115,23 @@ class NoHold(NamedTuple):
 
 def logged_holds(state: State) -> Iterator[Reservation]:
     """The holds in the log as reservations, by the priority and age of their gangs."""
-    for entity in sorted(
-        (state.queue.entities[name] for name in state.gpu.holds), key=partial(hold_order_key, state)
-    ):
+    holders = [state.queue.entities[name] for name in state.gpu.holds]
+    for entity in sorted(holders, key=partial(hold_order_key, state)):
         held = state.gpu.holds[entity.name]
-        if shares := tuple(hold_reservations(state, held.room)):
-            blockers = Forecast(state, state.at, entity.name).blockers_by_node(entity.name, shares).values()
-            end = max(
-                (each.expected_end(state.at) for on_node in blockers for each in on_node), default=state.at
-            )
-            hold = Reservation(
-                entity.name, entity.priority, ReservationPurpose.LONG_WAIT, shares, entity.timestamp
-            )
-            yield hold._replace(held_since_us=held.since_us, expected_end_us=end)
+        shares = tuple(hold_reservations(state, held.room))
+        if not shares:
+            continue
+        blockers = Forecast(state, state.at, entity.name).blockers_by_node(entity.name, shares)
+        ends = (blocker.expected_end(state.at) for on_node in blockers.values() for blocker in on_node)
+        yield Reservation(
+            entity=entity.name,
+            priority=entity.priority,
+            purpose=ReservationPurpose.LONG_WAIT,
+            shares=shares,
+            since_us=entity.timestamp,
+            held_since_us=held.since_us,
+            expected_end_us=max(ends, default=state.at),  # the nodes are free when the last blocker has ended
+        )
 
 
 def is_exempt_from_hold(state: State, entity: Entity, hold: Reservation, now: int) -> bool:
@@ -493,14 +497,14 @@ class _HoldReview:
 
     def _sorted_pod_deadlines(self, entity: Entity | None) -> list[int]:
         """Return the deadlines of the Pods on the nodes that `entity` could hold, or on all nodes."""
-        if (name := None if entity is None else entity.name) not in self._deadlines:
-            state, forecast = self._state, Forecast(self._state, self.now)
-            nodes: Iterable[str] = state.node_records
+        name = None if entity is None else entity.name
+        if name not in self._deadlines:
+            forecast = Forecast(self._state, self.now)
+            nodes: Iterable[str] = self._state.node_records
             if entity is not None:
-                nodes = compress(
-                    state.nodes.current_columns().names, self._cached_hold_candidate(entity).eligible
-                )
-            endings = (each for node in nodes for each in forecast.node_forecast(node).endings)
+                node_names = self._state.nodes.current_columns().names
+                nodes = compress(node_names, self._cached_hold_candidate(entity).eligible)
+            endings = (ending for node in nodes for ending in forecast.node_forecast(node).endings)
             self._deadlines[name] = sorted(each.deadline_us for each in endings if each.deadline_us < NEVER)
         return self._deadlines[name]
 

@@ -316,18 +316,20 @@ def _gang_with_nodes_being_left(
     state: State, name: str, before: Sequence[Vacancy]
 ) -> Iterator[_ExpectingJob]:
     """Yield the gang with its previous nodes that its new placement does not use, in case binding fails."""
-    if (root := state.group_of(name)) is not None and (record := state.gpu.jobs.get(name)) is not None:
-        taken, left = Counter(pod.node for pod in state.bound_pods_below(root.kind, root.key)), []
-        for each in before:
-            taken[each.node] -= 1
-            if (
-                taken[each.node] < 0
-                and each.since_us is not None
-                and _can_take_replacement(state, each.node or "", each)
-            ):
-                left.append(each)
-        if left:
-            yield _ExpectingJob(name, root.priority, left, record=record)
+    root, record = state.group_of(name), state.gpu.jobs.get(name)
+    if root is None or record is None:
+        return
+    members_on = Counter(pod.node for pod in state.bound_pods_below(root.kind, root.key))
+    unused = []
+    for vacancy in before:
+        if members_on[vacancy.node] > 0:  # each member on a node uses one of the vacancies there
+            members_on[vacancy.node] -= 1
+            continue
+        is_still_terminating = vacancy.since_us is None
+        if not is_still_terminating and _can_take_replacement(state, vacancy.node or "", vacancy):
+            unused.append(vacancy)
+    if unused:
+        yield _ExpectingJob(name, root.priority, unused, record=record)
 
 
 def _job_record_of(state: State, name: str) -> JobRecord | None:

@@ -98,13 +98,14 @@ class PlacementNeed(NamedTuple):
             return [within]
         domains = columns.domains(self.key)
         allowed = set(candidate_domains(columns, self.key, self.running))
+        # Sort the nodes by the number of their domain, so that each domain is one slice of `rows`.
         rows = within.rows[np.argsort(domains.of[within.rows], kind="stable")]
         numbers, starts = np.unique(domains.of[rows], return_index=True)
-        ends = [*starts.tolist(), len(rows)][1:]
+        ends = [*starts.tolist(), len(rows)][1:]  # a slice ends where the next begins
         return [
             Area((*within.path, (self.key, domains.names[number])), rows[start:end])
             for number, start, end in zip(numbers.tolist(), starts.tolist(), ends, strict=True)
-            if number in allowed
+            if number in allowed  # which also leaves out the nodes without the label
         ]
 
 

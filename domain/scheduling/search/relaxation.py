@@ -44,13 +44,18 @@ class Share(NamedTuple):
 
 
 def fractional_packing(supply: Supply, wanted: Sequence[int], steps: Steps) -> list[Share] | None:
-    """Return a mix with room for `wanted` Pods of each lot, all above 0; None if there is certainly none."""
+    """Return a mix with room for `wanted` Pods of each lot; None if there is certainly none.
+
+    Each number in `wanted` must be above 0. A mix is no proof that the Pods fit: the search also ends when it
+    finds no better assignment, and the mix may then need more than all nodes.
+    """
     size = len(wanted)
 
     def dearest_assignment(prices: Sequence[int]) -> tuple[Rows, list[int]]:
-        """Return the assignment, and the Pods with a price that it has room for."""
+        """Return the assignment, and its room: how many Pods of each lot fit, or 0 for a price of 0."""
         steps.spend(2, cells=supply.combinations.size // 4)
         count = len(supply.combinations)
+        # Pack each line's price and index into one number, so that the maximum of a kind also names its line.
         ranked = (supply.combinations @ np.array(prices)) * count + np.arange(count)
         lines = np.maximum.reduceat(ranked, supply.starts) % count
         room = (supply.nodes @ supply.combinations[lines]).tolist()
@@ -61,21 +66,25 @@ def fractional_packing(supply: Supply, wanted: Sequence[int], steps: Steps) -> l
     if any(room[lot] < wanted[lot] for lot, (_, room) in enumerate(alone)):
         return None
     mix = [lines for lines, _ in alone]
-    # The inverse of the matrix of their rooms is `inverse` / `scale`, and so are all results of it.
+    # The matrix of their rooms is diagonal. Its inverse is `inverse` / `scale`, so that all numbers stay
+    # whole. A weight, divided by `scale`, is the share of the nodes that an assignment of the mix needs.
     scale = prod(map(max, (room for _, room in alone)))
     inverse = [[pods and scale // pods for pods in room] for _, room in alone]
     # 2. Exchange one assignment at a time for a better one.
     while sum(weights := _times(inverse, wanted)) > _AMPLE * scale:
         steps.spend(2 + size**2 * (1 + scale.bit_length() // 100) // 20)
-        exact = list(map(sum, zip(*inverse, strict=True)))
-        highest = max(exact)
-        prices = [max(each, 0) * _HIGHEST_PRICE // highest for each in exact]
+        # The price of a lot is the weight that one more of its Pods would add: the sum of its column.
+        exact_prices = list(map(sum, zip(*inverse, strict=True)))
+        highest = max(exact_prices)
+        prices = [max(each, 0) * _HIGHEST_PRICE // highest for each in exact_prices]
         lines, room = dearest_assignment(prices)
         if sum(map(mul, prices, room)) < sum(map(mul, prices, wanted)):
-            return None
+            return None  # the Pods cost more than any assignment has room for
+        # How much weight of each assignment in the mix the new one would replace, if it had all nodes.
         replaced = _times(inverse, room)
-        if sum(replaced) <= scale:
+        if sum(replaced) <= scale:  # it saves no more nodes than it takes
             break
+        # The assignment whose weight is used up first leaves the mix. The division by `scale` is exact.
         _, out = min((Fraction(weights[at], each), at) for at, each in enumerate(replaced) if each > 0)
         pivot = inverse[out]
         inverse = [

@@ -75,6 +75,7 @@ class GpuClaims:
         """
         if not self.classes:
             return None
+        # 1. The GPUs of its claims. An entry names a claim, or one was generated for it from a template.
         generated = dict(pod.generated)
         names = (entry.claim or generated.get(entry.name) for entry in pod.spec.entries)
         claims = frozenset(f"{pod.namespace}/{name}" for name in names if name)
@@ -85,6 +86,7 @@ class GpuClaims:
             for request, *_ in devices.claims[key].spec.requests
             if request.device_class in self.classes and not request.admin_access
         )
+        # 2. Its requests for extended resources that a DeviceClass for GPUs serves.
         served = {
             name: int(amount)
             for name, amount in (pod.spec.shape.requests if pod.spec.extended else ())
@@ -93,10 +95,10 @@ class GpuClaims:
         }
         if not claims and not served:
             return None
-        gpus = claimed + sum(amount for name, amount in served.items() if not is_gpu(name, self.named))
-        return ClaimedGpus(
-            gpus, _shape_with_gpu_devices(pod.spec.shape, claimed + sum(served.values())), claims
-        )
+        # 3. Both need devices. But `State.gpus_of` already counts a request that has the name of a GPU.
+        shape = _shape_with_gpu_devices(pod.spec.shape, claimed + sum(served.values()))
+        uncounted = sum(amount for name, amount in served.items() if not is_gpu(name, self.named))
+        return ClaimedGpus(claimed + uncounted, shape, claims)
 
     def add(self, devices: DeviceObjects, pod: Pod) -> None:
         if (counted := self.count_pod_gpus(devices, pod)) is not None:
