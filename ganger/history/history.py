@@ -263,11 +263,12 @@ def pod_pending_periods(pod_events: Iterable[StoredEvent]) -> Iterator[_PendingP
         life = follower.apply(EVENT_READER.decode_event(stored.type, stored.line))
         if life is None:
             continue
-        if wait is None and life.is_unscheduled and life.group is not None:
-            wait = _PendingPeriod(life.group, stored.position, None)
-        elif wait is not None and not life.is_unscheduled:
+        pending_in = life.group if life.is_unscheduled else None
+        if wait is not None and wait.group != pending_in:  # it is pending no more, or in another group
             yield wait._replace(end=stored.position)
             wait = None
+        if wait is None and pending_in is not None:
+            wait = _PendingPeriod(pending_in, stored.position, None)
     if wait is not None:
         yield wait
 

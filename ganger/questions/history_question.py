@@ -157,9 +157,10 @@ def _only(position: int) -> PageRequest:
 def _parse_bound(cluster: Cluster, field: str, text: str | None) -> ExcerptBound | None:
     if text is None:
         return None
+    at = parse_time_field(cluster, field, text)
     # Many events can have the same time, so a bound that is given as a position keeps it beside its time.
     position = int(text) if text.isdecimal() else None
-    return ExcerptBound(parse_time_field(cluster, field, text), position)
+    return ExcerptBound(at, position)
 
 
 def _is_in_future(cluster: Cluster, bound: ExcerptBound) -> bool:

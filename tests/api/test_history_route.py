@@ -160,7 +160,16 @@ def test_the_etag_of_a_full_page_changes_when_a_next_page_begins(api):
     assert api.get(f"{HISTORY}?limit=1", **{"if-none-match": tag})["next"] is not None
 
 
-@pytest.mark.parametrize("query", ["type=PodCreated", "order=latest", "view=tale", "before=0"])
+@pytest.mark.parametrize(
+    "query",
+    [
+        "type=PodCreated",
+        "order=latest",
+        "view=tale",
+        "before=0",
+        pytest.param(f"since={'9' * 5000}&view=story", id="more digits than int() reads"),
+    ],
+)
 def test_invalid_history_query_returns_400_naming_the_parameter(api, query):
     api.served.cluster.apply([group("big", 1)])
     code, _, message = api.refused("GET", f"{HISTORY}?{query}")

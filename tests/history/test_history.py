@@ -52,6 +52,19 @@ def test_history_of_a_member_has_the_attempts_of_its_gang_only_while_it_waited(s
     assert next(stored_events_of(log, POD, "default/late", after=arrival)).position == own[0]
 
 
+def test_history_of_a_pod_that_changes_its_gang_has_the_attempts_of_the_gang_that_it_was_in(sqlite_store):
+    story = MemoryLog(node("n", cpu="1"), group("g", 1), group("other", 1))
+    story.add(pod("moves", cpu="9", group="g"), pod("stays", cpu="9", group="g"))
+    before_the_move = attempt(story)
+    story.append(ev.PodUpdated(key="default/moves", group="default/other"))
+    attempt(story)
+    log = stored(story, sqlite_store).log
+
+    (of_new_gang,) = attempts_in(stored_events_of(log, POD_GROUP, "default/other"))
+    assert attempts_in(stored_events_of(log, POD_GROUP, "default/g", after=before_the_move)) != []
+    assert attempts_in(stored_events_of(log, POD, "default/moves")) == [before_the_move, of_new_gang]
+
+
 def test_history_of_a_child_group_has_the_repeated_attempts_of_its_root_while_it_took_part(sqlite_store):
     story = MemoryLog(node("n", cpu="1"), composite("tree", 1))
     for name in ("g", "other"):
