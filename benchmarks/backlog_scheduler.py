@@ -151,7 +151,8 @@ def first_pass(ganger: subprocess.Popen[bytes], log: EventLog, entities: int) ->
             break
         position = head
     tried: set[str] = set()
-    cpu, clock = cpu_s(ganger.pid), time.perf_counter()
+    cpu = sized(cpu_s(ganger.pid), tiny=0)  # a tiny pass may be over by now, and would cost 0
+    clock = time.perf_counter()
     for _ in polls(ganger, "tried all Jobs"):
         for each in log.events_of_type(GroupAttempted.__name__, after=position):
             attempt, position = EVENT_READER.decode_event(each.type, each.line).payload, each.position

@@ -52,9 +52,11 @@ def measure() -> list[Row]:
 
 
 def _count_updates(page: Page) -> int:
-    """A tiny load can end before the first update. A page that never gets one is an error."""
-    wait_for(lambda: page.evaluate(_COUNT_UPDATES))
-    return int(page.evaluate(_COUNT_UPDATES))
+    if sized(False, tiny=True):  # a tiny load can end before the first update
+        wait_for(lambda: page.evaluate(_COUNT_UPDATES))
+    updates = int(page.evaluate(_COUNT_UPDATES))
+    assert updates, "a page had no update during the load"
+    return updates
 
 
 def _open_gang_page(chromium: Browser, url: str, number: int) -> Page:

@@ -11,8 +11,8 @@ decision nor an event costs anything for entities that it does not concern.
 The indexes must always give the entity that the search would give. So whatever changes a field of an entity
 from outside must call `Queue.put` afterwards.
 
-Unlike in a plain queue with backoff, time alone does not bring a refused entity back. It must also be
-*woken* by a change that could help it. These words describe that:
+Unlike in a plain queue with backoff, time alone does not bring a refused entity back, except for a group
+under `retry: byClock`. It must also be *woken* by a change that could help it. These words describe that:
 
 - A *position* is the number of an event in the log, so it says which of two things happened first.
 - The *snapshot* of an attempt is the position of the last event that the attempt saw.

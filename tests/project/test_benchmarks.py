@@ -1,11 +1,12 @@
 """The benchmarks: `make bench` runs them; tests run each at a tiny size, and check the table."""
 
+import importlib
 import json
 import math
 import os
 import re
 import shutil
-import subprocess
+import signal
 import sys
 from collections import Counter
 from pathlib import Path
@@ -85,6 +86,11 @@ def inputs_of(name: str, folder: Path) -> dict[str, str]:
     return {}
 
 
+@pytest.mark.parametrize("name", MODULES)
+def test_a_benchmark_can_be_imported(name: str) -> None:
+    assert callable(importlib.import_module(f"benchmarks.{name}").measure)
+
+
 @pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="the benchmarks read the cost of processes from Linux")
 @pytest.mark.parametrize("name", [pytest.param(name, marks=NEEDS.get(name, ())) for name in MODULES])
@@ -94,8 +100,15 @@ def test_a_benchmark_gives_its_rows_at_a_tiny_size(name: str, tmp_path: Path) ->
     variables |= inputs_of(name, tmp_path / "inputs")
     result = tmp_path / "rows.json"
 
-    command = [*forking.python(), "-c", MEASURE, REPO, name, result]
-    subprocess.run(command, cwd=tmp_path, env=variables, check=True)
+    with forking.Forked(["-c", MEASURE, REPO, name, result], cwd=tmp_path, env=variables) as benchmark:
+        try:
+            assert benchmark.wait() == 0
+        finally:
+            benchmark.send_signal(signal.SIGINT)  # after a timeout, it must still stop its servers
+            try:
+                benchmark.wait(60)
+            finally:
+                benchmark.kill()
 
     rows = json.loads(result.read_text())
     assert {row_id for row_id, _ in rows} == set(MODULES[name])

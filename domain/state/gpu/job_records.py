@@ -3,8 +3,8 @@
 A job is a gang, or else the Job or the service of single Pods. It has a record only while the log shows an
 owner that wants Pods. So each run of a CronJob is a new job, and a suspension ends the record.
 
-A job that loses a Pod *returns* for an hour: its new Pods keep its wait, and so its place in the queue. A job
-that is evicted keeps its wait even after that hour, since that idles no node.
+A job that loses a Pod *returns* for an hour: its new Pods keep its wait, and so its place in the queue. A
+gang that is evicted keeps its wait even after that hour, since that idles no node.
 
 A *proper run* is a run of ten minutes, or a Pod that succeeds. Only after a proper run does a loss begin
 another hour. A proper run also *pays* for the evictions by which the job got its nodes: if it loses a Pod
