@@ -152,6 +152,14 @@ def test_history_separates_recreated_objects_of_the_same_name_by_uid(api):
     assert uids[2] in message
 
 
+@pytest.mark.parametrize("order", ["oldest", "newest"])
+def test_the_etag_of_a_page_changes_with_a_new_event(api, order):
+    api.served.cluster.apply([group("big", 2)])
+    tag = api.client.get(f"{HISTORY}?order={order}").headers["etag"]
+    api.served.cluster.apply([pod("a", group="big")])
+    assert api.client.get(f"{HISTORY}?order={order}", headers={"if-none-match": tag}).status_code == 200
+
+
 def test_the_etag_of_a_full_page_changes_when_a_next_page_begins(api):
     api.served.cluster.apply([group("big", 2)])
     tag = api.client.get(f"{HISTORY}?limit=1").headers["etag"]

@@ -11,8 +11,8 @@ from ganger.domain.scheduler_version import SCHEDULER
 from ganger.domain.scheduling.decision import Decision
 from ganger.testing.manifests import composite, topology_constraint
 from support.objects.build import VIRTUAL_START_US, MemoryLog, event_for_manifest, group, node, pod
-from support.objects.claim_users import GPU_NODE, gpu_user
-from support.objects.devices import claim
+from support.objects.claim_users import GPU_CLASS, GPU_NODE, gpu_user
+from support.objects.devices import allocated, claim
 
 
 def decided(story: MemoryLog) -> Decision:
@@ -251,6 +251,29 @@ def test_single_pod_gets_its_devices_on_its_nominated_node_too() -> None:
     story.append(ev.PodNominated(pod="default/a", uid="uid-of-a", node="n1"))
     assert decided(story).payloads[1:] == without_nomination
     assert ev.DevicesAllocated in map(type, without_nomination)
+
+
+@pytest.mark.parametrize(("constraint", "is_deallocated"), [({}, True), (topology_constraint("rack"), False)])
+def test_refused_gang_gives_back_its_unused_devices_unless_it_has_a_topology_constraint(
+    constraint: dict, is_deallocated: bool
+) -> None:
+    on_missing_node = allocated("c", "d0")
+    on_missing_node["metadata"]["namespace"] = "default"
+    story = MemoryLog(node("other", labels={"rack": "a"}), GPU_CLASS, on_missing_node)
+    decision = decided(story.add(group("g", 1, **constraint), gpu_user("a", "c", group="g")))
+    assert decision.attempt.outcome == "unschedulable"
+    assert (ev.DevicesDeallocated(claim="default/c") in decision.payloads) == is_deallocated
+
+
+@pytest.mark.parametrize(("leaving", "running"), [("a", "b"), ("b", "a")])
+def test_a_victim_that_is_leaving_is_not_evicted_again_but_the_others_are(leaving: str, running: str) -> None:
+    story = MemoryLog(node("n", cpu="2"), pod("a", cpu="1", node="n"), pod("b", cpu="1", node="n"))
+    deletion = ev.Deletion(at=story.now, grace=30)
+    story.append(ev.PodUpdated(key=f"default/{leaving}", node="n", deletion=deletion))
+    decision = decided(story.add(pod("urgent", cpu="2", priority=9)))
+    assert sorted(decision.attempt.victims) == ["default/a", "default/b"]
+    evictions = [payload for payload in decision.payloads if isinstance(payload, ev.PodEvicted)]
+    assert [eviction.pod for eviction in evictions] == [f"default/{running}"]
 
 
 def gang_with_a_replacement(**gpus_of_others: list[int]) -> MemoryLog:

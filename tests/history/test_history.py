@@ -48,6 +48,7 @@ def test_history_of_a_member_has_the_attempts_of_its_gang_only_while_it_waited(s
     assert attempts_in(stored_events_of(log, POD, "default/late", until=last)) == own
     assert attempts_in(stored_events_of(log, POD, "default/first"))[-1] == last
     assert newest_event_of(log, "GroupAttempted", GANG, until=own[2]).position == own[2]
+    assert newest_event_of(log, ("PodGroupAdded", "GroupAttempted"), GANG, until=own[2]).position == own[2]
     arrival = story.state.pods["default/late"].arrival
     assert next(stored_events_of(log, POD, "default/late", after=arrival)).position == own[0]
 

@@ -180,6 +180,16 @@ def test_state_and_listeners_have_the_events_of_other_processes_before_a_locked_
     assert heard == [1, 2, 3, 4]
 
 
+def test_observation_is_appended_although_another_process_is_always_faster(sqlite_store):
+    cluster, other = open_cluster(sqlite_store), open_cluster(sqlite_store)
+    overtake_always(cluster, other)
+
+    (event,) = cluster.append_observed([event_for_manifest(node("observed"))])
+
+    assert event.position == cluster.log.head().position
+    assert list(cluster.state.node_records) == ["n", "observed"]
+
+
 def test_observation_that_cannot_be_folded_is_refused_whole(sqlite_store):
     cluster = open_cluster(sqlite_store)
 

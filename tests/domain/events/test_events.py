@@ -14,6 +14,11 @@ from support.objects.build import event_for_manifest, group, node, pod
 from support.objects.strategies import logs
 
 
+def advice(agreement: str) -> ev.Advised:
+    about = {"entity": "Pod/default/a", "uid": "u", "outcome": "wouldStart"}
+    return ev.Advised(agreement=agreement, at=0, scheduler="", snapshot=1, **about)
+
+
 @pytest.mark.parametrize(
     "struct",
     [
@@ -100,6 +105,16 @@ def test_event_payloads_encode_as_canonical_json_and_round_trip(log: list[Event]
             id="attempt, each once",
         ),
         pytest.param(ev.SchedulerConfigured(), ["Scheduler"], id="configuration"),
+        pytest.param(advice("agrees"), ["Advice", "Pod/default/a"], id="advice that agrees"),
+        pytest.param(advice("differs"), ["Advice", "Disagreement", "Pod/default/a"], id="advice, differing"),
+        pytest.param(
+            ev.VolumeChosen(claim="default/c", node="n"), ["PersistentVolumeClaim/default/c"], id="new volume"
+        ),
+        pytest.param(
+            ev.VolumeChosen(claim="default/c", node="n", volume="v"),
+            ["PersistentVolume/v", "PersistentVolumeClaim/default/c"],
+            id="existing volume",
+        ),
     ],
 )
 def test_subjects_lists_every_object_an_event_concerns(payload: Payload, expected: list[str]) -> None:

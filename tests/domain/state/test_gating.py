@@ -296,6 +296,13 @@ def test_rules_of_a_real_cluster_also_gate_a_simulated_gang_that_its_labels_decl
     assert gate_in(cluster, short, stranger, member) == (None if has_real_rules else QUORUM)
 
 
+def test_a_refused_topology_of_one_group_gates_its_whole_tree() -> None:
+    groups = group("fine", 1, parent="root"), group("g", 1, parent="root", refusedBecause="no such level")
+    pods = pod("q", group="fine"), pod("p", group="g")
+    gate = gate_in("scheduled", composite("root", 2), *groups, *pods)
+    assert gate == QueueGate(Lane.INCOMPLETE, "ganger", "no such level")
+
+
 def test_member_with_a_missing_claim_gates_its_gang_only_in_a_simulated_cluster() -> None:
     gang = [group("g", 2), *members(1), gpu_user("x", "missing", group="g")]
     assert gate_in("simulated", *gang).plugin == "DynamicResources"
