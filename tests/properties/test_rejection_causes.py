@@ -6,7 +6,7 @@ from itertools import groupby
 from random import Random
 
 import pytest
-from hypothesis import Phase, given, settings
+from hypothesis import Phase, example, given, settings
 from hypothesis import strategies as st
 
 import ganger
@@ -103,8 +103,9 @@ def assert_is_headline(cause, answer):
 
 @pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize("is_pruned", [False, True], ids=["whole", "pruned"])
-@settings(max_examples=rounds(2, full=30), phases=[Phase.generate])  # a smaller seed is no simpler
+@settings(max_examples=rounds(2, full=30), phases=[Phase.explicit, Phase.generate])  # seeds do not shrink
 @given(seed=st.integers(0))
+@example(seed=483002)  # first all nodes are cordoned, then only some
 def test_causes_agree_with_why_in_all_pages_and_counts(new_log, is_pruned, seed):
     random = Random(seed)
     cluster = play(new_log(), random)

@@ -18,7 +18,7 @@ from ganger.history.times.decisions import start_of_decision
 from ganger.interpreting.findings.codes import Trait
 from ganger.interpreting.findings.finding import Effect, Finding, Outlook, Stage, Topic
 from ganger.interpreting.findings.headline import main_detail_of
-from ganger.interpreting.findings.shortage import Horizon
+from ganger.interpreting.findings.shortage import Horizon, Obstacle
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
 from ganger.why.answer.concluding import figured_findings_and_prospect
@@ -33,6 +33,18 @@ _MAX_LIST_US: Final = 60 * SECOND
 """A recorder's first read of a cluster goes on as long as another kind is listed within this time."""
 
 _MARKS_OF_LISTS: Final = (ev.ClusterObserved.__name__, ev.KindListed.__name__)
+
+_KEEPS_FROM_NODES: Final = frozenset(
+    obstacle.code
+    for obstacle in (
+        Obstacle.AFFINITY,
+        Obstacle.CORDONS,
+        Obstacle.TAINTS,
+        Obstacle.TOPOLOGY,
+        Obstacle.VOLUMES,
+    )
+)
+"""The codes of causes that are about which nodes a job may use, and not about a resource."""
 
 NO_CAUSE: Final = Finding(
     code=f"{Stage.SCHEDULING}.nothingFound",
@@ -100,11 +112,13 @@ def key_of_cause(cause: Finding) -> Hashable:
     """Return what two waits with the same cause have in common. In a tree, that includes the group.
 
     Resources come free together as jobs end, so a wait for room goes on whichever of them is scarcest.
+    Likewise, cordons are one cause, whether they leave the job no node or too few for some resource.
     """
     if cause.shortage is not None and cause.is_contention:
         return cause.stage, Horizon.NOW
     groups = (each for each in cause.members if each.kind in SCHEDULED_KINDS)
-    return cause.code, cause.resource, *groups
+    resource = None if cause.code in _KEEPS_FROM_NODES else cause.resource
+    return cause.code, resource, *groups
 
 
 def examine(case: Case) -> Examination:
