@@ -36,6 +36,7 @@ RULES = 11
 11: under the policy `gpu`, a terminating member does not count towards its gang's minimum, and a gated job
     loses its nominated nodes after `holdForLostMember`.
     A group that the usual order refuses is searched for.
+    Affinity to one member is no topology for a gang with a minimum of 1.
     The nominated Pods of another job count for anti-affinity and hard spread constraints in their whole
     topology domain, and no Pod is placed or evicted where that could break their own spread constraints.
     Under both policies, the attempt that gives a preempted group its minimum ends its DisruptionTarget.

@@ -34,7 +34,8 @@ def after_one_attempt(world):
 @pytest.mark.parametrize("rules", [False, True], ids=["nodes alone", "rules between Pods"])
 def test_job_starts_exactly_if_it_fits(rules):
     seen = Counter()
-    for seed in range(rounds(60, ci=400, full=10_000)):
+    leader_fits_alone_outside_racks = 6519
+    for seed in (leader_fits_alone_outside_racks, *range(rounds(60, ci=400, full=10_000))):
         world = draw_world(seed, rules=rules)
         state, attempt = after_one_attempt(world)
         placed = placed_by(world, state)

@@ -52,7 +52,8 @@ def with_topology_constraints(state: State, branch: GroupToTry) -> GroupToTry:
 def affinity_topology_key(state: State, group: Group) -> str | None:
     """Return the topology key by which required Pod affinity confines a whole gang to one domain, or None.
 
-    That needs one affinity term that all members have, or all except the only member that it selects.
+    That needs one affinity term that all members have, or all except the only member that it selects. But
+    with a minimum of 1, that member can start alone, also on a node that is in no domain.
     """
     members = state.members_of(group.key)
     if group.policy != "gang" or group.followers or not members.pending:
@@ -64,9 +65,10 @@ def affinity_topology_key(state: State, group: Group) -> str | None:
     for term in dict.fromkeys(term for peer in peers if peer.terms for term in peer.terms.affinity):
         selected = sum(count for peer, count in peers.items() if term_selects_peer(term, peer, namespaces))
         without = [peer for peer in peers if not (peer.terms and term in peer.terms.affinity)]
-        if selected and (
-            not without or (selected == len(without) == 1 and term_selects_peer(term, without[0], namespaces))
-        ):
+        if selected and not without:
+            return term.topology_key
+        has_leader = selected == len(without) == 1 and term_selects_peer(term, without[0], namespaces)
+        if has_leader and group.min_count > 1:
             return term.topology_key
     return None
 
