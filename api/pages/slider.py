@@ -85,8 +85,10 @@ def _timeline_template_values(
     chart = build_chart(starts, times, view.levels, view.resource)
     attempts = [] if gang is None else gang.attempts
     shown = start_of_decision(cluster.log, page.position) or page.position
+    is_present = "at" not in page.chosen and page.period is None
+    column = column_index_of_moment(chart, page.moment, moments[-1].position, is_present=is_present)
     return {
-        "chart": chart._replace(shown=column_index_of_moment(chart, page.moment, moments[-1].position)),
+        "chart": chart._replace(shown=column),
         "is_one_moment": head.at == whole.begin,
         **view.template_values(),
         "first": min(max((earliest - starts.start) // starts.step, 0), len(starts)),

@@ -181,14 +181,17 @@ def _describe_used_and_waiting(level: Level, resource: str) -> str:
     return f"{used} of {has} {resource_display_name(resource)} in use, {waiting} waiting{in_queue}"
 
 
-def column_index_of_moment(chart: Chart, shown: Moment, last_position: int) -> int | None:
+def column_index_of_moment(
+    chart: Chart, shown: Moment, last_position: int, *, is_present: bool
+) -> int | None:
     """Return the index of the chart column for the selected time; None if that is outside the chart.
 
-    The last column can be the present, slightly later than the page's time. So it also matches any time after
-    the previous column, if the log position is `last_position`.
+    The last column has the State at `last_position`. For a page at that position, it also matches any time
+    after the previous column. It matches the present in any case: the chart can be drawn seconds after the
+    rest of the page, and the column of the page's own time may begin before the newest event.
     """
     starts, columns = chart.starts, chart.columns
-    if shown.position == last_position and shown.now > starts[-1] - starts.step:
+    if shown.position == last_position and (is_present or shown.now > starts[-1] - starts.step):
         return len(columns) - 1
     return _column_index_at(columns, shown.now) if columns[0].time <= shown.now < starts.stop else None
 

@@ -7,6 +7,7 @@ from urllib.parse import parse_qs, urlencode, urlsplit
 
 import pytest
 
+from ganger.api.pages import slider
 from ganger.domain.kube.times import SECOND, truncate_to_seconds
 from support.objects.build import group, node, pod
 from support.running.api_world import GROUPS, NODES, PODS, Api
@@ -46,6 +47,23 @@ def _text(api: Api, path: str) -> str:
     reply = api.client.get(path)
     assert reply.status_code == 200, reply.text
     return reply.text
+
+
+def test_the_present_is_the_last_column_although_the_chart_is_drawn_later(waited: Api, monkeypatch) -> None:
+    waited.clock.advance_to(waited.clock.now() + 7 * SECOND + 1)
+    waited.post(NODES, node("n3", gpu=8))
+    window_until_now = slider.window_from_log_start_to_now
+
+    def after_waiting_for_a_thread(cluster):
+        waited.clock.advance_to(waited.clock.now() + 5 * SECOND)
+        return window_until_now(cluster)
+
+    monkeypatch.setattr(slider, "window_from_log_start_to_now", after_waiting_for_a_thread)
+    columns, _ = _links(waited, "/ui")
+
+    (shown,) = (column for column in columns if column.is_shown)
+    assert shown.text.endswith("16 of 24 GPUs in use, 0 waiting")
+    assert shown == columns[-1]
 
 
 @pytest.mark.slow
