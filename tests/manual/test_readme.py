@@ -1,6 +1,6 @@
 """The lines of the README run as they are printed, and print what it shows.
 
-`make test-all` also runs them on the lowest versions that pyproject.toml allows, of Python and of the packages.
+`make test-all` also runs them on the lowest Python and the lowest packages that pyproject.toml allows.
 """
 
 import os
