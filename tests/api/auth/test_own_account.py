@@ -69,7 +69,8 @@ def test_a_connection_has_an_owner_until_its_client_closes_it(host, client_host)
 
 def test_a_listener_on_the_port_of_a_reset_connection_is_not_its_owner():
     with socket.create_server(("127.0.0.1", 0)) as listener:
-        with socket.create_connection(listener.getsockname()) as client:
+        # A port that `connect` chooses can be shared with other connections, and so could not be bound.
+        with socket.create_connection(listener.getsockname(), source_address=("127.0.0.1", 0)) as client:
             client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
             address = client.getsockname()
         with socket.create_server(address):

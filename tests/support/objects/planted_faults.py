@@ -93,8 +93,8 @@ def clock_as_time_of(setitem, event_type):
 def snapshot_loses(setattr_, field):
     decode = codec._decode_and_rebuild
 
-    def losing(*arguments):
-        state = decode(*arguments)
+    def losing(*arguments, **options):
+        state = decode(*arguments, **options)
         attrgetter(field)(state).clear()
         return state
 
