@@ -1,4 +1,4 @@
-# What can be done with this folder. Python 3.11 or newer with venv and pip is all it needs: each target
+# What can be done with this folder. Python 3.15 or newer with venv and pip is all it needs: each target
 # sets up .venv by itself, from the lock files alone, and again whenever they change.
 
 .DEFAULT_GOAL := help
@@ -16,15 +16,14 @@ export PIP_REQUIRE_VIRTUALENV := 0
 export PIP_USER := 0
 
 # The system's Python comes first. Distributions optimize their builds; pyenv's take a fifth longer.
-VERSIONS := python3.14 python3.13 python3.12 python3.11
-PYTHON := $(addprefix /usr/bin/,$(VERSIONS)) $(VERSIONS) python3 python
+PYTHON := /usr/bin/python3.15 python3.15 python3 python
 VENV_PYTHON := .venv/bin/python
 # A lock file is complete. Without --no-deps, pip 23.0 looks for the newest release of a package that
 # another package requires with an extra, and fails as soon as that is newer than the locked release.
 INSTALL := $(VENV_PYTHON) -m pip install --quiet --no-deps
 PYTEST := $(VENV_PYTHON) -m pytest --numprocesses=auto --dist=worksteal
 COMPILE := .venv/bin/uv pip compile --quiet --upgrade --universal --fork-strategy fewest \
-	--python-version 3.11 --generate-hashes --no-header --annotation-style line
+	--python-version 3.15 --generate-hashes --no-header --annotation-style line
 
 help: ## print this list
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1	/p' Makefile | expand -t 21
@@ -53,7 +52,7 @@ test-nodes: .venv/dev ## test with a real kubelet in QEMU; CONTEXT=kind-kind use
 BUILDER := buildah podman docker
 TAG := ganger:$(shell sed -n 's/^version = "\(.*\)"/\1/p' pyproject.toml)
 ARCHIVE :=
-image: ## build the container image with buildah, podman or docker; TAG=ganger:test BASE=python:3.12-slim
+image: ## build the container image with buildah, podman or docker; TAG=ganger:test BASE=python:3.15
 	@for builder in $(BUILDER) ''; do \
 	  test -n "$$builder" || { \
 	    echo 'make image needs one of "$(BUILDER)": each is missing, or its command "info" fails.' >&2; exit 1; }; \
@@ -106,18 +105,19 @@ clean: ## remove what set-up and tools have made
 	rm -rf .hypothesis .import_linter_cache .mypy_cache .pytest_cache .ruff_cache
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
-# A .venv that was copied here, or whose Python is gone, is made anew.
-PLACE := $(shell $(VENV_PYTHON) -c 'import sys' 2>/dev/null && cat .venv/place 2>/dev/null)
+# A .venv that was copied here, or whose Python is gone or too old, is made anew.
+IS_NEW_ENOUGH := -c 'import sys; sys.exit(sys.version_info < (3, 15))'
+PLACE := $(shell $(VENV_PYTHON) $(IS_NEW_ENOUGH) 2>/dev/null && cat .venv/place 2>/dev/null)
 ifneq "$(PLACE)" "$(CURDIR)"
 .venv/place: force
 endif
 .venv/place:
 	@for python in $(PYTHON); do \
-	  "$$python" -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null || continue; \
+	  "$$python" $(IS_NEW_ENOUGH) 2>/dev/null || continue; \
 	  found="$$python"; "$$python" -c 'import ensurepip, venv' 2>/dev/null && break; \
 	done; \
 	test -n "$$found" || { \
-	  echo 'ganger needs Python 3.11 or newer: none of "$(PYTHON)" is. make PYTHON=... names another.' >&2; exit 1; }; \
+	  echo 'ganger needs Python 3.15 or newer: none of "$(PYTHON)" is. make PYTHON=... names another.' >&2; exit 1; }; \
 	"$$found" -c 'import ensurepip, venv' 2>/dev/null || { \
 	  echo "ganger needs venv and pip: $$found lacks them. On Debian and Ubuntu, install python3-venv." >&2; exit 1; }; \
 	echo "Setting up .venv with $$("$$found" --version); once, for about a minute" >&2; \
