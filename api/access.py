@@ -5,7 +5,7 @@ A right has one of the two forms of RBAC. Source: authorization.k8s.io/v1, Subje
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
-from typing import Any, Final, Protocol, TypeAlias, cast
+from typing import Any, Final, Protocol, cast
 
 import msgspec
 
@@ -45,7 +45,7 @@ class PathRight(msgspec.Struct, frozen=True):
         return f'{self.verb} path "{self.path}"'
 
 
-Right: TypeAlias = ResourceRight | PathRight
+Right = ResourceRight | PathRight
 
 
 def job_rights(namespace: str, subresources: Iterable[str]) -> list[Right]:
@@ -152,7 +152,7 @@ class UserAccess:
         """Users who see all namespaces can share results. A tenant shares only with its own requests."""
         return None if self.sees_all else self.user
 
-    def may_share_result_of(self, other: "UserAccess") -> bool:
+    def may_share_result_of(self, other: UserAccess) -> bool:
         """Compare each right on which a result for `other` has depended so far. It can block.
 
         Two tokens of one user can have different rights, and rights can change.

@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterator
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 from weakref import WeakKeyDictionary
 
 from starlette.concurrency import run_in_threadpool
@@ -14,8 +14,6 @@ from ganger.domain.errors import drop_tracebacks
 
 _SMALL_PART_BYTES: Final = 16 * 1024
 
-_T = TypeVar("_T")
-
 
 class PartThreads:
     """A few threads, which serve the answers in the order in which they ask for their next part."""
@@ -24,11 +22,11 @@ class PartThreads:
         self._count = count
         self._free: WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Semaphore] = WeakKeyDictionary()
 
-    async def run(self, read: Callable[..., _T], *arguments: object) -> _T:
+    async def run[T](self, read: Callable[..., T], *arguments: object) -> T:
         async with self._free.setdefault(asyncio.get_running_loop(), asyncio.Semaphore(self._count)):
             return await run_in_threadpool(read, *arguments)
 
-    async def iterate(self, parts: Iterator[_T]) -> AsyncIterator[_T]:
+    async def iterate[T](self, parts: Iterator[T]) -> AsyncIterator[T]:
         """Yield the parts, of which none may be None. Each is read when the one before it was taken."""
         while (part := await self.run(partial(next, parts, None))) is not None:
             yield part

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 from fastapi import Request
@@ -20,8 +20,6 @@ from ganger.domain.errors import BadRequest
 from ganger.domain.events.envelope import TOO_DEEP
 from ganger.domain.kube.kinds import Kind
 from ganger.interpreting.admission.documents import count_json_collections, parse_json_value, read_documents
-
-Parsed = TypeVar("Parsed")
 
 MAX_COLLECTIONS = 200_000
 """Most objects and lists in a body. An empty one has two bytes, and needs hundreds during admission."""
@@ -63,7 +61,7 @@ async def parse_object(request: Request, body: bytes) -> dict[str, Any] | None:
     return await read_in_thread(partial(_decode_body, body, media_type))
 
 
-async def read_in_thread(read: Callable[[], Parsed]) -> Parsed:
+async def read_in_thread[Parsed](read: Callable[[], Parsed]) -> Parsed:
     """Call `read`, which parses a large or slow body, without making the event loop wait."""
     return await asyncio.get_running_loop().run_in_executor(_READERS, read)
 

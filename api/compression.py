@@ -86,6 +86,6 @@ class _GzipSender:
         await self._send({**head, "headers": headers.raw})
 
 
-def _compress_chunk(compressor: "zlib._Compress", body: bytes, *, more: bool) -> bytes:
+def _compress_chunk(compressor: zlib._Compress, body: bytes, *, more: bool) -> bytes:
     """Compress and flush, so that the client can read the whole chunk at once."""
     return compressor.compress(body) + compressor.flush(zlib.Z_SYNC_FLUSH if more else zlib.Z_FINISH)

@@ -9,7 +9,7 @@ import threading
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
 from functools import partial
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 from weakref import WeakValueDictionary
 
 from fastapi import Request
@@ -25,8 +25,6 @@ LARGE_LIST_SIZE: Final = 500
 """A list of more objects is slow. kubectl reads so many in one request."""
 
 CLIENT_HAS_LEFT: Final = "the client has left"
-
-_T = TypeVar("_T")
 
 
 class ConcurrencyLimit:
@@ -115,7 +113,7 @@ def concurrency_limits_of(request: Request) -> ServerConcurrencyLimits:
     return cast(ServerConcurrencyLimits, request.app.state.slots)
 
 
-async def run_in_question_slot(request: Request, compute: Callable[[], _T]) -> _T:
+async def run_in_question_slot[T](request: Request, compute: Callable[[], T]) -> T:
     """Run one slow step of a request that holds no slot otherwise. Raises as `ConcurrencyLimit.acquire`."""
     async with concurrency_limits_of(request).questions.acquire(request):
         return await run_in_threadpool(compute)

@@ -28,7 +28,7 @@ class HeaderLimitedConnection(HttpToolsProtocol):
         self._is_in_body = False
         self._is_refused = False
 
-    def data_received(self, data: bytes) -> None:
+    def data_received(self, data: bytes | memoryview) -> None:
         while data and not self._is_refused and not self.transport.is_closing():
             piece, data = data[: self._allowed_bytes], data[self._allowed_bytes :]
             self._allowed_bytes -= len(piece)

@@ -8,7 +8,7 @@ from bisect import bisect_right
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import chain, groupby, islice, takewhile
-from typing import Final, TypeAlias
+from typing import Final
 
 from ganger.api.answer_parts import LOG_THREADS, AnswerInParts, releasing_parts
 from ganger.api.replies import encode_log_item, encode_log_lines
@@ -41,7 +41,7 @@ FILTERED_POLL_S: Final = 0.1
 TRANSIENT_ERRORS: Final = (StoreLocked, StoreUnavailable)
 """Errors after which followers try again."""
 
-ObjectEvents: TypeAlias = Callable[[int, int], Sequence[int]]
+ObjectEvents = Callable[[int, int], Sequence[int]]
 """Returns the ascending positions of one object's or job's events, after a position and up to another."""
 
 _OPENED: Final = b": following\n\n"
@@ -139,7 +139,7 @@ async def stream_sse_events(
         except TRANSIENT_ERRORS:
             await asyncio.sleep(RETRY_S)
             continue
-        except (Expired, StoreWentBack):  # the client connects again, and gets 410 for a lost position
+        except Expired, StoreWentBack:  # the client connects again, and gets 410 for a lost position
             return
         if frames or time.monotonic() >= heartbeat_at:
             yield frames or _HEARTBEAT

@@ -84,7 +84,7 @@ class PeriodStreams:
             except TRANSIENT_ERRORS:
                 frames = frames._replace(text=b"")
                 await asyncio.sleep(RETRY_S)
-            except (Expired, StoreWentBack, DamagedEvent):  # the client connects again, and gets the error
+            except Expired, StoreWentBack, DamagedEvent:  # the client connects again, and gets the error
                 return
 
     async def _read_in_turn(self, follower: Follower, cursor: str | None) -> _Frames:

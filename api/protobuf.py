@@ -5,7 +5,7 @@ Source: generated.proto of k8s.io/api and k8s.io/apimachinery, Kubernetes 1.37.
 """
 
 from collections.abc import Callable, Iterator, Mapping
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from ganger.api.errors import RequestEntityTooLarge
 from ganger.domain.errors import BadRequest
@@ -18,9 +18,9 @@ MAX_PROTOBUF_BYTES: Final = 400 << 10
 
 _MAGIC: Final = b"k8s\x00"
 
-Value: TypeAlias = int | bytes
+Value = int | bytes
 """The value of a field: a number, or the bytes of a text or message."""
-Reader: TypeAlias = Callable[[Value], Any]
+Reader = Callable[[Value], Any]
 
 
 class Field(NamedTuple):
@@ -32,7 +32,7 @@ class Field(NamedTuple):
     zero: bool = False
 
 
-Message: TypeAlias = Mapping[int, Field]
+Message = Mapping[int, Field]
 
 
 class UnknownKind(Exception):

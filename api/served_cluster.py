@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping
 from concurrent.futures import Executor
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import Annotated, Protocol, TypeVar, cast
+from typing import Annotated, Protocol, cast
 
 from fastapi import Depends, Request
 
@@ -22,8 +22,6 @@ from ganger.api.pages.update_pacer import UpdatePacer
 from ganger.store.log import EventLog
 from ganger.worker.cluster import Cluster
 from ganger.worker.requests import RequestBatcher
-
-_Cache = TypeVar("_Cache")
 
 
 @dataclass(frozen=True)
@@ -43,11 +41,11 @@ class ServedCluster:
     lists: ListCache = field(default_factory=ListCache)
     user: str | None = None
 
-    def tool_cache(self, cls: type[_Cache]) -> _Cache:
+    def tool_cache[Cache](self, cls: type[Cache]) -> Cache:
         """Return this cluster's cache of the class `cls`. `Clusters` lists the classes."""
-        return cast(_Cache, self.tool_caches[cls])
+        return cast(Cache, self.tool_caches[cls])
 
-    def as_user(self, user: str | None) -> "ServedCluster":
+    def as_user(self, user: str | None) -> ServedCluster:
         """The same cluster, where changes are logged under the name of `user`."""
         return self if user is None else replace(self, user=user)
 

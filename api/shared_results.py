@@ -10,7 +10,7 @@ result may lack the last events of the log, and must then say so.
 
 from collections.abc import Callable, Hashable
 from contextlib import AbstractAsyncContextManager
-from typing import Any, Final, Generic, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 from weakref import WeakValueDictionary
 
 from fastapi import Request
@@ -33,8 +33,6 @@ MAX_RESULTS: Final = 200
 MAX_JOBS: Final = 50_000
 """The jobs in all results together. A larger result is kept alone."""
 
-_T = TypeVar("_T")
-
 
 class SharedQuestion(NamedTuple):
     """What one request asks. `moment` is that of its arrival, unless the `parameters` name a past moment."""
@@ -49,10 +47,10 @@ class SharedQuestion(NamedTuple):
         return self.log, self.parameters, self.access.sharing_group
 
 
-class Computed(NamedTuple, Generic[_T]):
+class Computed[T](NamedTuple):
     """A result about a `moment`, which has so many `jobs`."""
 
-    value: _T
+    value: T
     moment: Moment
     jobs: int
 
@@ -98,7 +96,7 @@ class SharedResults:
             is_usable = is_recent or asked.now - known.now < quiet_us
         return kept.result if is_usable and question.access.may_share_result_of(kept.access) else None
 
-    def compute(self, question: SharedQuestion, work: Callable[[], Computed[_T]]) -> Computed[_T]:
+    def compute[T](self, question: SharedQuestion, work: Callable[[], Computed[T]]) -> Computed[T]:
         """Return the result of `work`, and keep it for other readers.
 
         Call it in a block of `skipping_damage`, so that a result which has skipped damage is not kept.

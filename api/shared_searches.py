@@ -64,7 +64,7 @@ class Question(NamedTuple):
     is_continued: bool
     """Whether an earlier request has first asked the question, and has brought its `position`."""
 
-    def has_parameters_of(self, other: "Question") -> bool:
+    def has_parameters_of(self, other: Question) -> bool:
         return self.log is other.log and self.parameters == other.parameters
 
 

@@ -114,7 +114,7 @@ def _last_of(seconds: dict[int, list[float]]) -> str:
 
 
 @contextmanager
-def sweep(waiting: int) -> Iterator["Sweep"]:
+def sweep(waiting: int) -> Iterator[Sweep]:
     """A scheduler that has made its first pass over so many Jobs. It is killed at the end."""
     with tempfile.TemporaryDirectory() as folder, SweepApiServer(waiting).running() as server:
         assert isinstance(server, SweepApiServer)
@@ -173,7 +173,7 @@ def held_node(log: EventLog) -> str:
 
 
 class Sweep:
-    def __init__(self, server: "SweepApiServer", ganger: subprocess.Popen[bytes], log: EventLog) -> None:
+    def __init__(self, server: SweepApiServer, ganger: subprocess.Popen[bytes], log: EventLog) -> None:
         self._server, self._ganger, self._log = server, ganger, log
         self.first_pass_s, _ = first_pass(ganger, log, len(server.waiting))
 

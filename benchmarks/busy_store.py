@@ -28,7 +28,7 @@ def write_store(path: Path) -> None:
     """Each node has a Pod with all its GPUs. `research/queued-0` is the first gang in the line."""
     names = [f"gpu-{number:05}" for number in range(NODES)]
     objects = [
-        *map(gpu_node, names, range(100, 100 + NODES)),
+        *map(gpu_node, names, range(100, 100 + NODES), strict=False),
         *(_member(f"run-{number // 8}", 8, number, name) for number, name in enumerate(names)),
         *(_member(f"queued-{gang}", SIZE, number, "") for gang in range(GANGS) for number in range(SIZE)),
     ]

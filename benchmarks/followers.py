@@ -62,7 +62,7 @@ def _following(server: Server, followers: int) -> Iterator[None]:
     sockets = [connection.sock for connection in connections]
     has_item = [Event() for _ in connections]
     with ThreadPoolExecutor(followers + 1) as threads:
-        readers = list(map(partial(threads.submit, _read_stream), connections, has_item))
+        readers = list(map(partial(threads.submit, _read_stream), connections, has_item, strict=False))
         try:
             yield
             wait_for(lambda: all(each.is_set() for each in has_item))  # they fall behind a busy server

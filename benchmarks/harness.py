@@ -7,15 +7,12 @@ import statistics
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TypeVar
 
 AS_FAST = "× as fast"
 THE_COST = "× the cost"
 
-_Size = TypeVar("_Size")
 
-
-def sized(real: _Size, *, tiny: _Size) -> _Size:
+def sized[Size](real: Size, *, tiny: Size) -> Size:
     """Return the `real` size of a load, or the `tiny` one if the variable BENCH_SIZE is `tiny`.
 
     A tiny run only shows that a benchmark still works. Its figures mean nothing, and some of its rows name

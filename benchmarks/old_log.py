@@ -85,10 +85,10 @@ def measure_database(database: str) -> Iterator[Row]:
 
 
 def _compare(
-    old: "Installation",
-    young: "Installation",
+    old: Installation,
+    young: Installation,
     what: str,
-    cost_of: Callable[["Installation"], float],
+    cost_of: Callable[[Installation], float],
     unit: str = "s",
     runs: int = RUNS,
 ) -> Row:

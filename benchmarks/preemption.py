@@ -90,7 +90,11 @@ def _all_fit(usage: NodeUsage, placed: list[tuple[PodShape, int]]) -> bool:
 
 def measure() -> list[Row]:
     """The rows of this module."""
-    return [*map(_row, (1, 4)), *map(_with_rules, (GANG, 1)), *map(_cheapest_victims, (1, 8, 1), (1, 1, 10))]
+    return [
+        *map(_row, (1, 4)),
+        *map(_with_rules, (GANG, 1)),
+        *map(_cheapest_victims, (1, 8, 1), (1, 1, 10), strict=False),
+    ]
 
 
 def full_gpu_cluster(policy: str, victims: int, together: int) -> State:

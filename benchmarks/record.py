@@ -75,7 +75,7 @@ def measure() -> list[Row]:
     ]
 
 
-def _memory(run: "RecorderRun") -> list[Row]:
+def _memory(run: RecorderRun) -> list[Row]:
     """The peaks of the recorder, and of a server of its log after the first page."""
     with serving(run.log.store.where, "--read-only", cluster=run.log.stream) as (server, port):
         with urlopen(f"http://127.0.0.1:{port}/ui") as page:

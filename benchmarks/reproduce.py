@@ -33,7 +33,7 @@ def _objects(free_nodes: int) -> Iterator[Manifest]:
     """Yield the nodes, running gangs of 4 that are scattered over them, and the waiting gang."""
     numbers = range(1000, 1000 + sized(1000, tiny=12))
     names = [f"gpu-{number}" for number in numbers]
-    yield from map(gpu_node, names, numbers)
+    yield from map(gpu_node, names, numbers, strict=False)
     Random(0).shuffle(names)
     for start in range(free_nodes, len(names), 4):
         yield from gpu_gang(f"team-{start % 7}", f"run-{start}", names[start : start + 4], 25)

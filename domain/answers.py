@@ -1,11 +1,9 @@
 """Mixins that let answers behave like Python's values. They add no field, so JSON and schemas lack them."""
 
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
+from typing import TYPE_CHECKING, Any, overload
 
 import msgspec
-
-_Item = TypeVar("_Item")
 
 
 class JsonFields:
@@ -18,7 +16,7 @@ class JsonFields:
         return to_plain_dict(self)
 
 
-class ItemPage(JsonFields, Generic[_Item]):
+class ItemPage[Item](JsonFields):
     """An answer with the length, the iteration and the indexes of its `items`."""
 
     __slots__ = ()
@@ -26,21 +24,21 @@ class ItemPage(JsonFields, Generic[_Item]):
     if TYPE_CHECKING:
 
         @property
-        def items(self) -> Sequence[_Item]: ...
+        def items(self) -> Sequence[Item]: ...
 
     def __len__(self) -> int:
         return len(self.items)
 
-    def __iter__(self) -> Iterator[_Item]:
+    def __iter__(self) -> Iterator[Item]:
         return iter(self.items)
 
     @overload
-    def __getitem__(self, index: int) -> _Item: ...
+    def __getitem__(self, index: int) -> Item: ...
 
     @overload
-    def __getitem__(self, index: slice) -> Sequence[_Item]: ...
+    def __getitem__(self, index: slice) -> Sequence[Item]: ...
 
-    def __getitem__(self, index: int | slice | str) -> _Item | Sequence[_Item]:
+    def __getitem__(self, index: int | slice | str) -> Item | Sequence[Item]:
         if isinstance(index, str):
             raise TypeError(f"a page is indexed by numbers: for a field, use page.to_dict()[{index!r}]")
         return self.items[index]

@@ -2,12 +2,9 @@
 
 from collections.abc import Callable
 from functools import lru_cache, wraps
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 
 import msgspec
-
-Result = TypeVar("Result")
-Function = TypeVar("Function", bound=Callable[..., Any])
 
 MAX_CACHED_CHARS: Final = 320
 """Every valid name and label key is shorter."""
@@ -15,7 +12,7 @@ MAX_CACHED_CHARS: Final = 320
 _CACHED_TEXTS: Final = 4096
 
 
-def cache_short_texts(function: Callable[[str], Result]) -> Callable[[str], Result]:
+def cache_short_texts[Result](function: Callable[[str], Result]) -> Callable[[str], Result]:
     """Cache the results for texts of up to `MAX_CACHED_CHARS`."""
     cached = lru_cache(maxsize=_CACHED_TEXTS)(function)
 
@@ -26,7 +23,9 @@ def cache_short_texts(function: Callable[[str], Result]) -> Callable[[str], Resu
     return call
 
 
-def bounded_cache(entries: int, *, key_bytes: int) -> Callable[[Function], Function]:
+def bounded_cache[Function: Callable[..., Any]](
+    entries: int, *, key_bytes: int
+) -> Callable[[Function], Function]:
     """Like `lru_cache`, for keys that usually have at most `key_bytes`. A hit costs no more than there.
 
     The cache is emptied whenever the longer keys add up to more than `entries * key_bytes`.

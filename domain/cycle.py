@@ -157,7 +157,7 @@ class _AttemptResult(msgspec.Struct, frozen=True):
     assumed: frozenset[str] = frozenset()
     pauses: tuple[PreemptionPaused, ...] = ()
 
-    def with_reserved_claims(self, usage: NodeUsage) -> "_AttemptResult":
+    def with_reserved_claims(self, usage: NodeUsage) -> _AttemptResult:
         """Add the volumes and devices that the placed Pods have reserved in `usage`."""
         if usage.claims is None:
             return self

@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from functools import lru_cache
 from operator import attrgetter, methodcaller
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Any, Final, Generic, Literal, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Literal
 
 import msgspec
 from msgspec.structs import replace
@@ -106,10 +106,10 @@ class TopologyDomainRequest(msgspec.Struct, frozen=True, gc=False, array_like=Tr
     key: str
     is_required: bool
     topology: str = ""
-    narrower: "TopologyDomainRequest | None" = None
+    narrower: TopologyDomainRequest | None = None
 
     @property
-    def preference(self) -> "TopologyDomainRequest | None":
+    def preference(self) -> TopologyDomainRequest | None:
         return self.narrower if self.is_required else self
 
 
@@ -145,16 +145,13 @@ def _rare_fields_with_wait(exceptions: RarePodFields, wait: Wait | None) -> Rare
     return next((each for each in (_NO_RARE_FIELDS, _ONLY_FINALIZERS) if each == made), made)
 
 
-_T = TypeVar("_T")
-
-
-class _RareFieldProperty(property, Generic[_T]):
+class _RareFieldProperty[T](property):
     """A property that exposes a field of RarePodFields on the Pod. Reading it runs no Python code."""
 
     def __init__(self, name: str) -> None:
         read = attrgetter(f"exceptions.{name}")
 
-        def write(pod: "Pod", value: _T) -> None:
+        def write(pod: Pod, value: T) -> None:
             if value != read(pod):
                 pod.exceptions = replace(pod.exceptions, **{name: value})
 
@@ -162,8 +159,8 @@ class _RareFieldProperty(property, Generic[_T]):
 
     if TYPE_CHECKING:
 
-        def __get__(self, pod: Any, owner: type | None = None, /) -> _T: ...  # type: ignore[override]
-        def __set__(self, pod: Any, value: _T, /) -> None: ...
+        def __get__(self, pod: Any, owner: type | None = None, /) -> T: ...  # type: ignore[override]
+        def __set__(self, pod: Any, value: T, /) -> None: ...
 
 
 class _Namespaced:
@@ -406,7 +403,7 @@ class Group(_Namespaced, msgspec.Struct, gc=False):
         return None if self.parent is None else f"{self.namespace}/{self.parent}"
 
 
-Keys: TypeAlias = dict[str, None] | MappingProxyType[str, None]
+Keys = dict[str, None] | MappingProxyType[str, None]
 """Keys of Pods, in order."""
 
 NO_PODS: Final[Keys] = MappingProxyType({})
@@ -466,7 +463,7 @@ class Members(EntityPendingPods, gc=False):
             self.foreign = without_key(self.foreign, key)
 
 
-def copy_records(records: dict[str, _T]) -> dict[str, _T]:
+def copy_records[T](records: dict[str, T]) -> dict[str, T]:
     """Return a dict with a shallow copy of each Struct in `records`."""
     return dict(zip(records, map(methodcaller("__copy__"), records.values()), strict=True))
 

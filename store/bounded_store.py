@@ -3,14 +3,11 @@
 import threading
 from collections import OrderedDict
 from collections.abc import Callable, Hashable
-from typing import Generic, TypeVar
 
 from ganger.store.skipped_damage import skipped_events
 
-Value = TypeVar("Value")
 
-
-class BoundedStore(Generic[Value]):
+class BoundedStore[Value]:
     """A thread-safe cache of limited total size. It drops the entry that was written longest ago."""
 
     def __init__(self, most: int, size_of: Callable[[Value], int] = lambda _: 1) -> None:

@@ -11,9 +11,9 @@ import threading
 import time
 from collections.abc import Callable, Iterable
 from contextlib import closing
-from typing import Final, Protocol, TypeAlias
+from typing import Final, Protocol
 
-Positions: TypeAlias = Iterable[tuple[str, int]]
+type Positions = Iterable[tuple[str, int]]
 """Streams, each with a position that it has reached."""
 
 HEADS_SQL: Final = "SELECT name, position FROM streams"

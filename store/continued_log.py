@@ -35,7 +35,7 @@ class ContinuedLog(EventLog, ABC):
         """Return the ascending positions of its own events about each object."""
 
     @cached_property
-    def store(self) -> "Store":  # type: ignore[override]  # a trunk in memory opens its store on demand
+    def store(self) -> Store:  # type: ignore[override]  # a trunk in memory opens its store on demand
         return self.trunk.store
 
     def is_fork(self) -> bool:

@@ -53,7 +53,7 @@ class DamageMark(NamedTuple):
     def has_position(self, position: int) -> bool:
         return any(position in each.positions for each in self.found)
 
-    def joined_with(self, other: "DamageMark") -> "DamageMark":
+    def joined_with(self, other: DamageMark) -> DamageMark:
         return self._replace(harm=self.harm or other.harm, found=join_adjacent([*self.found, *other.found]))
 
     def describe(self, stream: str) -> str:

@@ -118,7 +118,7 @@ class Store:
             raise StoreUpgraded(f"the store {self.where} now {unmet.describe()}: upgrade ganger")
 
     @contextmanager
-    def consistent_view(self) -> Iterator["Store"]:
+    def consistent_view(self) -> Iterator[Store]:
         """Yield a view for one thread whose reads share one transaction, so a prune cannot affect them.
 
         Writers do not wait for it. But the database cannot reuse the space of deleted rows until it ends.
@@ -149,7 +149,7 @@ class Store:
             self._raise_if_caused_by_upgrade(error)
             raise
 
-    def open_writable_twin(self) -> "Store":
+    def open_writable_twin(self) -> Store:
         """Open the same database again, for writing. Its tables are not upgraded. The caller closes it."""
         twin = Store(self.location, create=False)
         twin.older_revision = self.older_revision

@@ -98,7 +98,7 @@ class DamagedEvent(CorruptLog):
     def next_readable_position(self) -> int:
         return self.position if self.span is None else self.span.before
 
-    def with_span(self, span: UnreadableSpan | None) -> "DamagedEvent":
+    def with_span(self, span: UnreadableSpan | None) -> DamagedEvent:
         return DamagedEvent(self.stream, self.position, self.fault, span)
 
     def describe(self) -> str:

@@ -58,10 +58,10 @@ class FairLock:
         self._leave_queue(me, turn)
         return False
 
-    def _wait_for_turn(self, turn: "threading.Lock", most_s: float | None) -> bool:
+    def _wait_for_turn(self, turn: threading.Lock, most_s: float | None) -> bool:
         return turn.acquire(timeout=min(most_s or -1, threading.TIMEOUT_MAX))
 
-    def _leave_queue(self, me: int, turn: "threading.Lock") -> None:
+    def _leave_queue(self, me: int, turn: threading.Lock) -> None:
         """Remove this thread from the wait queue; if it has just been granted the lock, release it."""
         with self._guard:
             if self._owner != me:

@@ -54,7 +54,7 @@ def parse_location(location: str) -> URL:
     try:
         is_path = not _MISTYPED_SERVER.search(location)
         url = URL.create("sqlite", database=location) if is_path else make_url(location)
-    except (ArgumentError, ValueError):
+    except ArgumentError, ValueError:
         raise StoreError(f"{mask_secrets(location)!r} is neither a path nor a database URL") from None
     if url.get_backend_name() != "sqlite":
         raise StoreError(f"{url.drivername!r} is not supported: give a path, sqlite:///… or postgresql://…")

@@ -91,7 +91,7 @@ class _HeldLock(NamedTuple):
     """The open transaction in which a thread has locked the stream for its next append."""
 
     transaction: ExitStack
-    connection: "Connection"
+    connection: Connection
     head: StreamRow
 
 
@@ -108,7 +108,7 @@ class EventLog:
     on_read: Callable[[StoredEvent], None] | None = None
     """Gets each event that is read, before the reader does. A scan does not call it."""
 
-    def __init__(self, store: "Store", stream: str, *, is_followed: bool = False) -> None:
+    def __init__(self, store: Store, stream: str, *, is_followed: bool = False) -> None:
         self.store = store
         self._is_followed = is_followed
         self._init_stream_state(stream)
@@ -129,7 +129,7 @@ class EventLog:
         """How many ids prunes had deleted (`StreamRow.forgotten`) when that cache was begun."""
 
     @cached_property
-    def _reader(self) -> "StreamReader":
+    def _reader(self) -> StreamReader:
         return self.store.stream_reader(self.stream)
 
     @contextmanager
@@ -154,7 +154,7 @@ class EventLog:
         with self.store.read_transaction() as connection:
             return self._reader.last_recorder_commit_time(connection)
 
-    def read_damage_mark(self) -> "DamageMark":
+    def read_damage_mark(self) -> DamageMark:
         with self.store.read_transaction() as connection:
             return self._reader.read_damage_mark(connection)
 
@@ -575,7 +575,7 @@ class EventLog:
                 f"{error}; check whether the change was made before you try again"
             ) from error
 
-    def _check_not_rewound(self, connection: "Connection", seen: LogHead, stored: LogHead) -> None:
+    def _check_not_rewound(self, connection: Connection, seen: LogHead, stored: LogHead) -> None:
         if not self._is_followed:
             return
         if stored == seen:  # nothing is missing now, but a loss that was noticed earlier is final
@@ -592,7 +592,7 @@ class EventLog:
             raise self.seen.record_rewind(str(error)) from error
 
     @contextmanager
-    def _lock_stream(self) -> Iterator[tuple["Connection", StreamRow]]:
+    def _lock_stream(self) -> Iterator[tuple[Connection, StreamRow]]:
         """Yield a transaction that has locked the stream, and the stream's head. Commit it at the end."""
         held, self._held = self._held, None  # a lock from `locked_until_append` serves one append
         if held is None:
@@ -606,7 +606,7 @@ class EventLog:
                 yield held.connection, held.head
 
     def _prepare_rows_and_outcomes(
-        self, head: StreamRow, batches: Sequence[EventBatch], connect: "OpenConnection"
+        self, head: StreamRow, batches: Sequence[EventBatch], connect: OpenConnection
     ) -> tuple[PendingAppends, list[AppendOutcome]]:
         """Build the rows that append the batches, and each batch's result or error. Writes nothing."""
         self._load_object_ids(head, batches, connect)
@@ -614,7 +614,7 @@ class EventLog:
         return pending, [append_or_return_error(pending, batch) for batch in batches]
 
     def _load_object_ids(
-        self, head: StreamRow, batches: Sequence[EventBatch], connect: "OpenConnection"
+        self, head: StreamRow, batches: Sequence[EventBatch], connect: OpenConnection
     ) -> None:
         """Fetch the stored ids of the objects that the batches name, unless they are already cached."""
         has_pruned_ids = head.forgotten != self._forgotten  # such an object needs a new id, not a cached one
@@ -636,7 +636,7 @@ class EventLog:
         self._object_ids.update(pending.new_ids)
         self.seen.advance_head(LogHead(pending.head.position, pending.head.hash, pending.head.at_us))
 
-    def _read_page(self, connection: "Connection", after: int, until: int) -> list[CheckedEvent]:
+    def _read_page(self, connection: Connection, after: int, until: int) -> list[CheckedEvent]:
         """Return the next page of events in a range of positions, at most `PAGE` of them.
 
         It is empty if the log has lost some of them.

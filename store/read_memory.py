@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from operator import attrgetter
-from typing import Any, Final, Protocol, TypeAlias, TypeVar
+from typing import Any, Final, Protocol
 
 from ganger.store.chain import CheckedEvent, StoredEvent
 
@@ -23,8 +23,7 @@ _MISSES_FOR_A_BLOCK: Final = 4
 _POSITION: Final = attrgetter("position")
 _TIME: Final = attrgetter("at")
 
-_Fetch: TypeAlias = Callable[[Iterable[int]], list[CheckedEvent]]
-_T = TypeVar("_T")
+type _Fetch = Callable[[Iterable[int]], list[CheckedEvent]]
 
 
 class _Log(Protocol):
@@ -62,10 +61,10 @@ class ReadMemory:
             return None
         return positions[bisect(positions, after) : bisect(positions, until)]
 
-    def fact(self, read: Callable[[], _T]) -> _T:
+    def fact[T](self, read: Callable[[], T]) -> T:
         if read not in self._facts:
             self._facts[read] = read()
-        found: _T = self._facts[read]
+        found: T = self._facts[read]
         return found
 
     def events_at(self, positions: Iterable[int], fetch: _Fetch) -> list[CheckedEvent]:
@@ -128,7 +127,7 @@ class _NoMemory:
     def positions_of(self, _subject: str, _after: int, _until: int | None, /) -> Sequence[int] | None:
         return None
 
-    def fact(self, read: Callable[[], _T]) -> _T:
+    def fact[T](self, read: Callable[[], T]) -> T:
         return read()
 
     def events_at(self, positions: Iterable[int], fetch: _Fetch) -> list[CheckedEvent]:

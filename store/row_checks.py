@@ -167,4 +167,5 @@ class _Examiner:
 
     def _read_from_beginning(self, column: str) -> bytes | None:
         query = select(beginnings.c[column]).where(beginnings.c.stream_id == self._stream_id)
-        return self._connection.scalar(query)
+        value: bytes | None = self._connection.scalar(query)
+        return value

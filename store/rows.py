@@ -26,7 +26,7 @@ class StreamRow(msgspec.Struct, frozen=True):
     forgotten: int = 0
     damage: str | None = None
 
-    def with_head(self, *, position: int, chain_hash: bytes, at_us: int, objects: int) -> "StreamRow":
+    def with_head(self, *, position: int, chain_hash: bytes, at_us: int, objects: int) -> StreamRow:
         return replace(self, position=position, hash=chain_hash, at_us=at_us, objects=objects)
 
 

@@ -135,7 +135,7 @@ def _adopt_prepared_snapshots(connection: Connection) -> None:
         connection.execute(update(snapshots).where(is_prepared).values(stream_id=stream_id))
 
 
-def _alembic_config() -> "Config":
+def _alembic_config() -> Config:
     from alembic.config import Config
 
     config = Config()
@@ -143,7 +143,7 @@ def _alembic_config() -> "Config":
     return config
 
 
-def _alembic_scripts() -> "ScriptDirectory":
+def _alembic_scripts() -> ScriptDirectory:
     from alembic.script import ScriptDirectory
 
     return ScriptDirectory.from_config(_alembic_config())

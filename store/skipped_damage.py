@@ -59,7 +59,7 @@ def keeping_skips_in(kept: dict[int, DamagedEvent]) -> Iterator[None]:
             note_skipped(damage)
 
 
-def left_out_if_unreadable() -> "_LeavingOut":
+def left_out_if_unreadable() -> _LeavingOut:
     """End the block if it needs a damaged event or an unreadable State, and skip that damage."""
     return _LeavingOut()
 

@@ -329,7 +329,8 @@ class StreamReader:
     def last_recorder_commit_time(self, connection: Connection) -> int | None:
         stream_id = select(streams.c.id).where(streams.c.name == self._stream).scalar_subquery()
         times = select(recorder_pages.c.at_us).where(recorder_pages.c.stream_id == stream_id)
-        return connection.scalar(times.order_by(recorder_pages.c.number.desc()).limit(1))
+        newest: int | None = connection.scalar(times.order_by(recorder_pages.c.number.desc()).limit(1))
+        return newest
 
 
 def _fetch_rows(connection: Connection, query: Executable, **parameters: object) -> Sequence[Row]:

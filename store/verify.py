@@ -23,7 +23,7 @@ Progress = Callable[[int], None]
 OnEvent = Callable[[Envelope], None]
 """Called with each intact event."""
 
-Faults = Generator[CorruptLog, None, None]
+Faults = Generator[CorruptLog]
 
 _REPORT_EVERY: Final = 10_000
 

@@ -11,7 +11,7 @@ from functools import partial
 from hashlib import sha256
 from http import HTTPStatus
 from queue import Empty, LifoQueue
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 import msgspec
 
@@ -23,8 +23,6 @@ from ganger.sources.api_server.kubeconfig import ClusterAccess
 from ganger.sources.api_server.link import ServerLink
 from ganger.store.bounded_store import BoundedStore
 from ganger.worker.clocks import steady_us
-
-Value = TypeVar("Value")
 
 CACHE_TTL_US: Final = 10_000_000
 MAX_CACHED_TOKENS: Final = 4096
@@ -39,7 +37,7 @@ ACCESS_REVIEWS: Final = "/apis/authorization.k8s.io/v1/subjectaccessreviews"
 log = logging.getLogger("ganger.auth")
 
 
-class TtlCache(Generic[Value]):
+class TtlCache[Value]:
     """A thread-safe cache of bounded size, whose values expire after a fixed time."""
 
     def __init__(self, most: int, keep_us: int, now_us: Callable[[], int]) -> None:

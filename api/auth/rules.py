@@ -6,7 +6,7 @@ others, and a refusal does not reveal whether an object exists.
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
-from typing import Final, TypeAlias
+from typing import Final
 
 from starlette.requests import Request
 
@@ -17,7 +17,7 @@ from ganger.api.subjects import parse_path_kind
 from ganger.domain.kube.kinds import NAMESPACE, Kind, find_kind
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
 
-AccessRule: TypeAlias = Callable[[Request], Sequence[Right]]
+AccessRule = Callable[[Request], Sequence[Right]]
 
 _API_ROOT: Final = "/ganger/v1"
 _IN_NAMESPACE: Final = "namespaces/{namespace}/{kind}/{name}"

@@ -4,7 +4,7 @@ Source of the rules: k8s.io/apimachinery, ValidateDeleteOptions.
 """
 
 from collections.abc import Mapping
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 from pydantic import BaseModel, Field
@@ -17,8 +17,6 @@ from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import KINDS, Kind
 from ganger.interpreting.admission import faults
 from ganger.interpreting.admission.label_selectors import SelectorRequirement
-
-_T = TypeVar("_T")
 
 _POLICIES: Final = ("Foreground", "Background", "Orphan")
 _OPTIONS: Final = Kind(
@@ -123,7 +121,7 @@ def _options_from_body(body: Mapping[str, Any]) -> DeleteOptions:
         raise BadRequest(f"DeleteOptions: {error}") from error
 
 
-def _either(name: str, in_url: _T | None, in_body: _T | None) -> _T | None:
+def _either[T](name: str, in_url: T | None, in_body: T | None) -> T | None:
     if in_url is not None and in_body is not None and in_url != in_body:
         raise bad_value_error(name, in_url, "the body has another value")
     return in_body if in_url is None else in_url

@@ -1,7 +1,7 @@
 """What the lists of one cluster remember: the objects of a paged list, and the values that selectors test."""
 
 from collections.abc import Mapping, Sequence
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from ganger.domain.state.budgets import BudgetCounts
 from ganger.domain.state.state import State
@@ -17,7 +17,7 @@ MAX_SELECTED_BYTES: Final = 32 * 2**20
 _BYTES_OF_A_VALUE: Final = 300
 """What a remembered value needs besides its text."""
 
-Values: TypeAlias = Mapping[str, str]
+Values = Mapping[str, str]
 
 
 class Candidates(NamedTuple):

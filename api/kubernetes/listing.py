@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from functools import partial
 from itertools import islice
 from operator import attrgetter, itemgetter
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -78,7 +78,6 @@ OWNER_UIDS = "metadata.ownerReferences.uid"
 
 _LABELS = "metadata.labels"
 _KEY = attrgetter("key")
-_T = TypeVar("_T")
 
 _DEFAULTS = {"spec.unschedulable": "false"}
 _FIELD_ALIASES = {"source": "reportingComponent"}
@@ -239,9 +238,9 @@ class Lister:
             return ListPage(items, position)
         return ListPage(items, position, ContinueToken(position, key, candidates.now), remaining)
 
-    def pages(
-        self, candidates: Candidates, convert: Callable[[ListPage], _T], after: str = ""
-    ) -> Iterator[_T]:
+    def pages[T](
+        self, candidates: Candidates, convert: Callable[[ListPage], T], after: str = ""
+    ) -> Iterator[T]:
         """Yield all pages after a key, converted. Between two pages, it holds no manifest."""
         while True:
             page = self.page(candidates, after=after)

@@ -9,7 +9,7 @@ Sources: RFC 6902 (JSON patch), RFC 7386 (merge patch); k8s.io/apiserver, endpoi
 from collections.abc import Callable, Mapping
 from copy import deepcopy
 from dataclasses import dataclass
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from fastapi import Request
 from jsonpatch import JsonPatch, JsonPatchException
@@ -42,7 +42,7 @@ _NO_APPLY: Final = " (ganger has no server-side apply, since it does not track f
 MAX_OPERATIONS: Final = 10_000
 """Most operations of one JSON patch, as in Kubernetes."""
 
-Change: TypeAlias = Callable[[dict[str, Any]], Any]
+Change = Callable[[dict[str, Any]], Any]
 """Returns the changed object and leaves the given one as it is. Raises a Refused if that is impossible."""
 
 

@@ -7,7 +7,7 @@ k8s.io/apimachinery, util/strategicpatch; the struct tags patchStrategy and patc
 from collections import Counter, deque
 from collections.abc import Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import (
@@ -45,10 +45,10 @@ class MergeRule:
     key: str | None = None
     is_set: bool = False
     replaced: bool = False
-    within: "Rules" = field(default_factory=dict)
+    within: Rules = field(default_factory=dict)
 
 
-Rules: TypeAlias = Mapping[str, MergeRule]
+Rules = Mapping[str, MergeRule]
 """Rules by the names of fields; other fields have no rule."""
 
 _SET: Final = MergeRule(is_set=True)

@@ -11,7 +11,7 @@ and the decisions of one transaction would appear as one change.
 import asyncio
 from collections.abc import AsyncGenerator, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import aclosing
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import msgspec
 from starlette.concurrency import run_in_threadpool
@@ -49,7 +49,7 @@ class _Cursor:
         self.position = position
         self.further = 0
 
-    def advance(self, changes: Sequence[ObjectVersions], position: int) -> "ChangeBatch":
+    def advance(self, changes: Sequence[ObjectVersions], position: int) -> ChangeBatch:
         """Move behind the next `changes`, with which the client has all up to `position`."""
         if position > self.position:
             self.position, self.further = position, 0
@@ -74,7 +74,7 @@ class WatchBroadcaster:
 
     async def follow_changes(
         self, position: int, every_s: float, until: float
-    ) -> AsyncGenerator["ChangeBatch"]:
+    ) -> AsyncGenerator[ChangeBatch]:
         """Yield batches of the changes after a log position, until a deadline or server shutdown.
 
         `until` is in the event loop's time. When idle, yields an empty batch every `every_s` seconds. Raises
@@ -97,7 +97,7 @@ class WatchBroadcaster:
 
     async def _follow_until_error(
         self, cursor: _Cursor, every_s: float, until: float
-    ) -> AsyncGenerator["ChangeBatch"]:
+    ) -> AsyncGenerator[ChangeBatch]:
         self._watching += 1
         try:
             while cursor.further or not self._tail.closed:
@@ -150,7 +150,7 @@ class WatchBroadcaster:
         head = self._cluster.log.head().position
         return ChangeReader(self._cluster, max(position, head - PAGE)), head
 
-    async def _read_older_changes_from_log(self, cursor: _Cursor) -> AsyncGenerator["ChangeBatch"]:
+    async def _read_older_changes_from_log(self, cursor: _Cursor) -> AsyncGenerator[ChangeBatch]:
         if self._behind >= MAX_LAGGING_CLIENTS:
             raise version_too_old_error(cursor.position, self._buffer.begins)
         self._behind += 1
@@ -179,10 +179,10 @@ def version_too_old_error(position: int, oldest: int) -> Expired:
     return Expired(f"too old resource version: {position} ({oldest})")
 
 
-Form: TypeAlias = Callable[[Sequence[Mapping[str, Any]]], Sequence[Mapping[str, Any]]]
+Form = Callable[[Sequence[Mapping[str, Any]]], Sequence[Mapping[str, Any]]]
 
 
-ObjectChange: TypeAlias = tuple[str, Mapping[str, Any]]
+ObjectChange = tuple[str, Mapping[str, Any]]
 """ADDED, MODIFIED or DELETED, and the object."""
 
 

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from fastapi.responses import Response
 
@@ -27,8 +27,6 @@ from ganger.interpreting.admission.configuration.write import CONFIGURATION
 from ganger.worker.batch import Admission, Batch, ObjectRead, RequestOutcome, RequestView
 from ganger.worker.prepared_admission import PreparedAdmission
 from ganger.worker.requests import RequestReply
-
-Prepared = TypeVar("Prepared")
 
 _EARLY_ADMISSION: Final = ThreadPoolExecutor(2, "admission")
 """Threads that admit large objects before the cluster's lock. Each of them can need much memory."""
@@ -243,7 +241,7 @@ def is_dry_run(values: list[str] | None) -> bool:
     return bool(values)
 
 
-async def _prepare_in_thread(prepare: Callable[[], Prepared]) -> Prepared:
+async def _prepare_in_thread[Prepared](prepare: Callable[[], Prepared]) -> Prepared:
     return await asyncio.get_running_loop().run_in_executor(_EARLY_ADMISSION, prepare)
 
 

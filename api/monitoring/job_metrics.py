@@ -184,8 +184,8 @@ class _FollowedCluster:
     """A cluster with its jobs. `checked_at` is when the last full check of `by_cause` began (µs; 0: none)."""
 
     cluster: Cluster
-    by_cause: "JobsByCause"
-    next_runs: "NextRunRounds"
+    by_cause: JobsByCause
+    next_runs: NextRunRounds
     checked_at: int = 0
 
 
@@ -302,8 +302,8 @@ class _UnstartedJobsCollector(Collector):
         yield from (jobs, gpus, wait, checked, unchecked)
 
     def _group_by_labels(
-        self, cluster: str, jobs: "Sequence[JobWithCause]"
-    ) -> "dict[tuple[str, ...], list[JobWithCause]]":
+        self, cluster: str, jobs: Sequence[JobWithCause]
+    ) -> dict[tuple[str, ...], list[JobWithCause]]:
         by_labels: dict[tuple[str, ...], list[JobWithCause]] = defaultdict(list)
         for job in jobs:
             namespace = namespace_label(self._is_named, cluster, job.ref.namespace)

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 class NextRunMetrics(Collector):
     """Collects the `runs` of clusters, by name. Namespaces hidden from the reader share an empty label."""
 
-    def __init__(self, runs: "Mapping[str, KnownRuns]", is_named: IsNamed) -> None:
+    def __init__(self, runs: Mapping[str, KnownRuns], is_named: IsNamed) -> None:
         self._runs = runs
         self._is_named = is_named
 

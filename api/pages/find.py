@@ -110,7 +110,7 @@ def _resolve_whole_name(request: Request, cluster: Cluster, state: State, text: 
     resolver = make_name_resolver(request, cluster, Purpose.HISTORY, lambda: state)
     try:
         resolved = resolver.resolve(NameQuery((text,), _NO_NAMESPACE, only=False))
-    except (NotFound, Forbidden, WrongUse):
+    except NotFound, Forbidden, WrongUse:
         return None
     return resolved.ref if resolved.has_whole_name(text.rpartition("/")[2]) else None
 

@@ -3,7 +3,7 @@
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from ganger.api.errors import bad_value_error
 from ganger.api.pages.gang_states import GangState, GangStates
@@ -15,8 +15,6 @@ from ganger.domain.state.state import State
 from ganger.explaining.question import members_awaiting_binding
 from ganger.interpreting.describing.queue_listing import BINDING, shown_lane_of
 from ganger.worker.cluster import Cluster
-
-T = TypeVar("T")
 
 LISTED_KINDS = (POD_GROUP, COMPOSITE_POD_GROUP, POD, NODE)
 
@@ -103,7 +101,7 @@ def list_gangs(
     )
 
 
-def _page_after_key(items: Mapping[str, T], after: str, limit: int) -> tuple[list[T], Pager]:
+def _page_after_key[T](items: Mapping[str, T], after: str, limit: int) -> tuple[list[T], Pager]:
     """Return the items after the sort key `after`. Unlike an offset, it stays valid as items come and go."""
     keys = sorted(items)
     shown, pages = paginate(keys, bisect_right(keys, after), limit)

@@ -4,11 +4,9 @@ The parameter `sort` is the name of a column, with `-` before it for the other d
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from ganger.api.errors import bad_value_error
-
-T = TypeVar("T")
 
 
 class Pager(NamedTuple):
@@ -23,7 +21,7 @@ class Pager(NamedTuple):
     moves: Sequence[tuple[str, int | str]]
 
 
-def paginate(items: Sequence[T], after: int, step: int) -> tuple[Sequence[T], Pager]:
+def paginate[T](items: Sequence[T], after: int, step: int) -> tuple[Sequence[T], Pager]:
     """Return `step` items from offset `after`, and their Pager. Too large an offset gives the last page."""
     last = max(len(items) - 1, 0) // step * step
     after = after if after < len(items) else last
@@ -48,7 +46,7 @@ def validate_sort(orders: Collection[str], sort: str) -> None:
         )
 
 
-def sort_rows(rows: Iterable[T], orders: Mapping[str, Callable[[T], Any]], sort: str) -> list[T]:
+def sort_rows[T](rows: Iterable[T], orders: Mapping[str, Callable[[T], Any]], sort: str) -> list[T]:
     """Sort by the column `sort`. Equal rows stay in their order. Raises BadRequest."""
     validate_sort(orders, sort)
     return sorted(rows, key=orders[sort.removeprefix("-")], reverse=sort.startswith("-"))

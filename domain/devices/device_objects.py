@@ -115,7 +115,7 @@ class DeviceObjects:
         serving = [one for one in self.classes.values() if one.extended_resource == resource]
         return max(sorted(serving, key=lambda one: one.name), key=lambda one: one.created, default=None)
 
-    def copy(self) -> "DeviceObjects":
+    def copy(self) -> DeviceObjects:
         copied = DeviceObjects()
         copied.classes = dict(self.classes)
         copied.claims = dict(self.claims)
@@ -156,11 +156,11 @@ class DeviceUsage:
     It can overlay a `base` instance and store only the differences, so a scheduling cycle copies nothing.
     """
 
-    def __init__(self, base: "DeviceUsage | None" = None) -> None:
+    def __init__(self, base: DeviceUsage | None = None) -> None:
         self._base = base
         self._pools: dict[PoolId, PoolUsage] = {}
 
-    def copy(self) -> "DeviceUsage":
+    def copy(self) -> DeviceUsage:
         copied = DeviceUsage(self._base)
         copied._pools = dict(self._pools)
         return copied

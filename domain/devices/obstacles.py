@@ -1,7 +1,6 @@
 """The reasons why a request cannot have a device."""
 
 from fractions import Fraction
-from typing import TypeAlias
 
 import msgspec
 
@@ -64,7 +63,7 @@ class ConstraintBroken(msgspec.Struct, frozen=True):
     value: str | None
 
 
-DeviceObstacle: TypeAlias = (
+DeviceObstacle = (
     NotSelected
     | DeviceInUse
     | CapacityShort

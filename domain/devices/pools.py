@@ -7,7 +7,7 @@ import hashlib
 from collections.abc import Collection
 from fractions import Fraction
 from functools import cached_property
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -22,7 +22,7 @@ from ganger.domain.devices.resource_slices import (
 )
 from ganger.domain.kube.node_facts import NodeFacts
 
-AttributeNames: TypeAlias = frozenset[str] | None
+AttributeNames = frozenset[str] | None
 """A set of attribute names; None stands for all."""
 
 _MAX_CACHED_DIGESTS = 16
@@ -34,7 +34,7 @@ class PoolOnNode(NamedTuple):
     It is not `valid` if the slices for this node repeat a device name, or if the pool has invalid counters.
     """
 
-    pool: "DevicePool"
+    pool: DevicePool
     devices: list[PublishedDevice]
     valid: bool
     has_binding_conditions: bool
@@ -84,7 +84,7 @@ class DevicePool:
     def is_local_to(self, node: str) -> bool:
         return all(reach.node_name == node for one in self._published for reach in one.node_reaches)
 
-    def restricted_to_node_slices(self, node: NodeFacts) -> "DevicePool":
+    def restricted_to_node_slices(self, node: NodeFacts) -> DevicePool:
         """Return a pool of only the slices that a node can access, as Kubernetes does.
 
         Returns this pool unchanged if those slices do not form a complete pool.
@@ -230,7 +230,7 @@ class Pools:
         ]
         return sorted(found, key=lambda part: part.has_binding_conditions)
 
-    def copy(self) -> "Pools":
+    def copy(self) -> Pools:
         copied = Pools()
         copied.slices = dict(self.slices)
         copied._by_pool = {pool: dict(slices) for pool, slices in self._by_pool.items()}

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 from fractions import Fraction
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -15,7 +15,7 @@ from ganger.domain.kube.taints import Taint, parse_taint
 NOT_UNDERSTOOD = "ganger.dev/not-understood"
 """Annotation: the devices and counters of an observed ResourceSlice could not be read, and are left out."""
 
-PoolId: TypeAlias = tuple[str, str]
+PoolId = tuple[str, str]
 """The driver and the name of a pool."""
 
 
@@ -104,7 +104,7 @@ def parse_device_taint_rule(manifest: Mapping[str, Any]) -> DeviceTaintRuleFacts
     )
 
 
-CounterId: TypeAlias = tuple[str, str]
+type CounterId = tuple[str, str]
 """The name of a counter set of a pool, and that of a counter in it."""
 
 
@@ -121,7 +121,7 @@ class AttributeValues(NamedTuple):
     def __str__(self) -> str:
         return self.values[0] if len(self.values) == 1 else f"[{', '.join(self.values)}]"
 
-    def shares_a_value_with(self, *others: "AttributeValues") -> bool:
+    def shares_a_value_with(self, *others: AttributeValues) -> bool:
         """Whether one value is in this attribute and in all `others`. Values of two types always differ."""
         if any(other.type != self.type for other in others):
             return False

@@ -14,7 +14,7 @@ The imports have the form `X as X`, which tells type checkers that this module e
 """
 
 from functools import lru_cache
-from typing import Any, TypeAlias, get_args
+from typing import Any, get_args
 
 import msgspec
 
@@ -144,7 +144,7 @@ from ganger.domain.events.observed_events import PodPlaced as PodPlaced
 from ganger.domain.events.observed_events import ReadScope as ReadScope
 from ganger.domain.events.observed_events import VerdictObserved as VerdictObserved
 
-Payload: TypeAlias = (
+Payload = (
     ObjectPayload
     | SchedulerConfigured
     | BindingFailed

@@ -2,7 +2,6 @@
 
 import enum
 import hashlib
-from typing import TypeAlias
 
 import msgspec
 
@@ -46,14 +45,14 @@ class SchedulerConfigured(Fact, frozen=True, kw_only=True):
         configured = dict(zip(self.scheduler_names, self.profiles, strict=False))
         return configured.get(scheduler, DEFAULT_PROFILE)
 
-    def with_implied_names(self) -> "SchedulerConfigured":
+    def with_implied_names(self) -> SchedulerConfigured:
         """Return the settings of a simulated cluster: a lone default-scheduler also serves `ganger`."""
         if self.scheduler_names != (DEFAULT_SCHEDULER,):
             return self
         names = (DEFAULT_SCHEDULER, GANGER_SCHEDULER)
         return msgspec.structs.replace(self, scheduler_names=names, profiles=self.profiles[:1] * 2)
 
-    def for_scheduler(self, name: str) -> "SchedulerConfigured":
+    def for_scheduler(self, name: str) -> SchedulerConfigured:
         """Return a configuration that covers a scheduler name: this one, or a copy of its first profile."""
         if name in self.scheduler_names:
             return self
@@ -328,8 +327,8 @@ class DevicesDeallocated(Fact, frozen=True, kw_only=True):
     """The key of the ResourceClaim, `namespace/name`."""
 
 
-ClaimChange: TypeAlias = VolumeChosen | DevicesAllocated | ClaimReserved | DevicesDeallocated
-ClaimPayload: TypeAlias = ClaimChange | ResourceClaimAdded
+ClaimChange = VolumeChosen | DevicesAllocated | ClaimReserved | DevicesDeallocated
+ClaimPayload = ClaimChange | ResourceClaimAdded
 """The events of a decision about claims. It creates those for extended resources."""
 
 
@@ -488,6 +487,6 @@ class NodeRefused(Fact, frozen=True, kw_only=True):
     """The uid of the Pod."""
 
 
-Paused: TypeAlias = PreemptionPaused | HoldPaused
-Setback: TypeAlias = Paused | PodStuck | NodeRefused
+Paused = PreemptionPaused | HoldPaused
+Setback = Paused | PodStuck | NodeRefused
 """The events that the policy `gpu` logs when things go wrong. They change no object."""

@@ -8,7 +8,7 @@ same hashes.
 
 from collections.abc import Iterable, Mapping
 from types import MappingProxyType
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 from msgspec import UNSET, UnsetType
@@ -21,8 +21,6 @@ OBSERVER = "observer"
 for ganger to decide on, and facts that are observed in a real cluster."""
 
 TOO_DEEP = "it is nested too deep"
-
-_Form = TypeVar("_Form")
 
 
 class Writers(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -145,7 +143,7 @@ def decode_line(line: bytes) -> Envelope:
         raise msgspec.DecodeError(TOO_DEEP) from error
 
 
-def decode_json(line: bytes, form: type[_Form]) -> _Form:
+def decode_json[Form](line: bytes, form: type[Form]) -> Form:
     """Parse another line of a log or a backup. Raises msgspec.DecodeError, also if it is nested too deep."""
     try:
         return msgspec.json.decode(line, type=form)

@@ -1,7 +1,5 @@
 """The events by which a Kubernetes object is added, updated or deleted."""
 
-from typing import TypeAlias
-
 import msgspec
 from msgspec import UNSET, UnsetType
 
@@ -352,7 +350,7 @@ class DeviceTaintRuleDeleted(Deleted, frozen=True):
     """A DeviceTaintRule was deleted."""
 
 
-VolumePayload: TypeAlias = (
+VolumePayload = (
     PersistentVolumeAdded
     | PersistentVolumeUpdated
     | PersistentVolumeDeleted
@@ -375,7 +373,7 @@ VolumePayload: TypeAlias = (
     | CSIStorageCapacityUpdated
     | CSIStorageCapacityDeleted
 )
-DevicePayload: TypeAlias = (
+DevicePayload = (
     DeviceClassAdded
     | DeviceClassUpdated
     | DeviceClassDeleted
@@ -392,7 +390,7 @@ DevicePayload: TypeAlias = (
     | DeviceTaintRuleUpdated
     | DeviceTaintRuleDeleted
 )
-ObjectPayload: TypeAlias = (
+ObjectPayload = (
     NodeAdded
     | NodeUpdated
     | NodeDeleted

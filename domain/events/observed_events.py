@@ -1,6 +1,6 @@
 """The events that only the log of a real cluster has."""
 
-from typing import Literal, TypeAlias
+from typing import Literal
 
 import msgspec
 
@@ -8,7 +8,7 @@ from ganger.domain.events.decision_events import GroupFinding, PreemptionFinding
 from ganger.domain.events.envelope import Fact
 from ganger.domain.kube.version_rules import ClusterVersion, Evidence
 
-Keep: TypeAlias = Literal["scheduling", "all"]
+Keep = Literal["scheduling", "all"]
 """The fields of observed objects that a log stores: those that scheduling reads, or all authored ones."""
 
 
@@ -39,7 +39,7 @@ class ReadScope(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, r
     unreadable: tuple[UnreadableKind, ...] = ()
     """The kinds with objects that exist, but could not be read."""
 
-    def with_limits_of(self, *others: "ReadScope") -> "ReadScope":
+    def with_limits_of(self, *others: ReadScope) -> ReadScope:
         """Return the scope that has the limits of this scope, and those of all `others`."""
         scopes = (self, *others)
         return ReadScope(
@@ -91,23 +91,23 @@ class ClusterObserved(Fact, frozen=True, kw_only=True):
     def version(self) -> ClusterVersion:
         return ClusterVersion(self.minor, self.minor_from)
 
-    def version_change_events(self, version: ClusterVersion) -> "list[ClusterObserved]":
+    def version_change_events(self, version: ClusterVersion) -> list[ClusterObserved]:
         """Return a ClusterObserved event if `version` is known and has changed; else none."""
         changed = msgspec.structs.replace(self, minor=version.minor, minor_from=version.evidence)
         return [changed] if version.minor and changed != self else []
 
-    def scope_change_events(self, scope: ReadScope) -> "list[ClusterObserved]":
+    def scope_change_events(self, scope: ReadScope) -> list[ClusterObserved]:
         """Return a ClusterObserved event if `scope` has changed; else none."""
         return [] if scope == self.scope else [msgspec.structs.replace(self, scope=scope)]
 
     def scheduler_change_events(
         self, schedules: tuple[str, ...], *, evicts_others: bool = False
-    ) -> "list[ClusterObserved]":
+    ) -> list[ClusterObserved]:
         """Return a ClusterObserved event if the scheduler names or `evicts_others` changed; else none."""
         changed = msgspec.structs.replace(self, schedules=schedules, evicts_others=evicts_others)
         return [changed] if changed != self else []
 
-    def changes_same_recording(self, before: "ClusterObserved") -> bool:
+    def changes_same_recording(self, before: ClusterObserved) -> bool:
         """Return True if this event differs from an earlier one only in version or settings."""
         same = (self.cluster, self.keep, self.lacks, self.source)
         return self != before and same == (before.cluster, before.keep, before.lacks, before.source)
@@ -221,7 +221,7 @@ WOULD_START, INCOMPLETE, WOULD_NOT_BIND = "wouldStart", "incomplete", "wouldNotB
 ALL_ADVICE, DIFFERING_ADVICE = "Advice", "Disagreement"
 """Subjects that are no objects. Advice is found by them without reading the whole log."""
 
-GapCause: TypeAlias = Literal[
+GapCause = Literal[
     "expired",
     "forbidden",
     "listing",
@@ -293,7 +293,7 @@ class ObjectGone(Fact, frozen=True, kw_only=True):
 CLUSTER = "Cluster"
 """The subject of events about an observed cluster as a whole."""
 
-ObservedPayload: TypeAlias = (
+ObservedPayload = (
     ClusterObserved
     | PodPlaced
     | VerdictObserved

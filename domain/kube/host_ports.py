@@ -70,7 +70,7 @@ class HostPorts:
             if _overlaps(address, wanted)
         }
 
-    def copy(self) -> "HostPorts":
+    def copy(self) -> HostPorts:
         copy = HostPorts()
         copy._takers = {port: takers.copy() for port, takers in self._takers.items() if takers}
         return copy

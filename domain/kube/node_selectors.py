@@ -3,7 +3,7 @@
 import re
 from bisect import bisect_left
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any, TypeAlias
+from typing import Any
 
 import msgspec
 
@@ -51,7 +51,7 @@ def _parse_requirements(manifests: Iterable[Mapping[str, Any]]) -> tuple[Require
     )
 
 
-LabelSelector: TypeAlias = tuple[Requirement, ...] | None
+LabelSelector = tuple[Requirement, ...] | None
 """Requirements on the labels of an object. An empty tuple selects everything, None selects nothing."""
 
 

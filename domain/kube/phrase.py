@@ -5,7 +5,7 @@ So an object of another namespace is hidden before the sentence exists, and no c
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -41,7 +41,7 @@ class Ref(msgspec.Struct, frozen=True, order=True):
     name: str
 
     @classmethod
-    def parse(cls, subject: str) -> "Ref":
+    def parse(cls, subject: str) -> Ref:
         """Parse the subject `Kind/namespace/name`, or `Kind/name`."""
         kind, _, key = subject.partition("/")
         namespace, slash, name = key.partition("/")
@@ -74,7 +74,7 @@ class RefList(msgspec.Struct, frozen=True):
     refs: tuple[Ref, ...]
 
     @classmethod
-    def of(cls, *subjects: str) -> "RefList":
+    def of(cls, *subjects: str) -> RefList:
         return cls(tuple(map(Ref.parse, subjects)))
 
 
@@ -89,8 +89,8 @@ class ForExisting(msgspec.Struct, frozen=True):
     is_about_pods: bool = False
 
 
-Part: TypeAlias = str | Ref | Private | RefList | ForExisting
-Phrase: TypeAlias = tuple[Part, ...]
+Part = str | Ref | Private | RefList | ForExisting
+Phrase = tuple[Part, ...]
 """Parts that are joined without a gap. A message of another program is never a part."""
 
 
@@ -105,7 +105,7 @@ class Audience(NamedTuple):
     sees: Callable[[str], bool] = always_visible
 
     @classmethod
-    def for_tenant(cls, namespace: str) -> "Audience":
+    def for_tenant(cls, namespace: str) -> Audience:
         """Return a reader who sees one namespace, and the cluster-wide objects that reveal no other one."""
 
         def is_visible(subject: str) -> bool:

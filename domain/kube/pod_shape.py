@@ -67,7 +67,7 @@ class PodShape(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=T
     claimant: str | None = None
 
     @property
-    def without_claims(self) -> "PodShape":
+    def without_claims(self) -> PodShape:
         """This shape without the Pod's own volume and device claims, so that a gang's members share it."""
         return self if self.claimant is None else msgspec.structs.replace(self, claimant=None)
 

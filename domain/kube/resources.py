@@ -5,7 +5,7 @@ Amounts are whole numbers without an upper limit: cpu in millicores, all others 
 
 from bisect import bisect_left
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any, TypeAlias
+from typing import Any
 
 from ganger.domain.kube.quantities import Number, canonical_quantity, to_milli
 
@@ -17,7 +17,7 @@ CPU = "cpu"
 MEMORY = "memory"
 EPHEMERAL_STORAGE = "ephemeral-storage"
 
-Amount: TypeAlias = int | str
+Amount = int | str
 """An amount as it is stored: as text if it does not fit 64 bits, since msgpack has no larger integers.
 
 `int(amount)` reads either.
@@ -32,7 +32,7 @@ Source: kube-scheduler 1.37, DefaultMilliCPURequest and DefaultMemoryRequest.
 _BYTES = (MEMORY, EPHEMERAL_STORAGE, "storage")
 _LARGEST_INTEGER = 2**63 - 1
 
-Quantities: TypeAlias = Mapping[str, Number]
+type Quantities = Mapping[str, Number]
 
 
 def to_int64_or_text(amount: int) -> Amount:

@@ -2,11 +2,10 @@
 
 import hashlib
 import re
-from typing import TypeAlias
 
 from ganger.domain.caches import bounded_cache
 
-PackedUid: TypeAlias = bytes | str
+PackedUid = bytes | str
 
 _URL_NAMESPACE = bytes.fromhex("6ba7b8119dad11d180b400c04fd430c8")
 

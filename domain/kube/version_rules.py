@@ -3,14 +3,14 @@
 Most differences follow from the objects: see `alpha_groups`. Only those that do not are here.
 """
 
-from typing import Final, Literal, NamedTuple, TypeAlias
+from typing import Final, Literal, NamedTuple
 
 OLDEST: Final = 35
 NEWEST: Final = 38
 DEFAULT: Final = 37
 """Minor versions. DEFAULT is for simulated clusters, and for files and logs that show no version."""
 
-Evidence: TypeAlias = Literal["notRecorded", "none", "server", "apiVersions", "kubelets"]
+Evidence = Literal["notRecorded", "none", "server", "apiVersions", "kubelets"]
 
 _EVIDENCE: Final[dict[Evidence, str]] = {
     "notRecorded": "the log names no version",

@@ -111,7 +111,7 @@ class ClaimUsage:
         self._reserved: dict[str, dict[str, ReserveResult]] = {}
         """By Pod, in the order of the cycle, and by plugin."""
 
-    def copy_for_nodes(self, part: NodeColumns) -> "ClaimUsage":
+    def copy_for_nodes(self, part: NodeColumns) -> ClaimUsage:
         """Return an independent copy for a subset of the nodes. It cannot undo earlier reservations."""
         return ClaimUsage(part, {name: cycle.copy() for name, cycle in self._cycles.items()}, self.claimant)
 

@@ -6,7 +6,7 @@ changes; when a node does, the node table makes another one. So it can cache wha
 
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from functools import cached_property
-from typing import Any, NamedTuple, TypeAlias, TypeVar
+from typing import Any, NamedTuple, cast
 
 import msgspec
 import numpy as np
@@ -18,11 +18,11 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import CPU, MEMORY, PODS
 from ganger.domain.kube.taints import Taint
 
-Mask: TypeAlias = NDArray[np.bool_]
-AmountArray: TypeAlias = NDArray[np.int64] | NDArray[np.object_]
+Mask = NDArray[np.bool_]
+AmountArray = NDArray[np.int64] | NDArray[np.object_]
 """Whole numbers: int64, or Python integers where an amount is larger than `MAX_INT64_AMOUNT`."""
-Rows: TypeAlias = NDArray[np.intp]
-Points: TypeAlias = NDArray[np.int64]
+Rows = NDArray[np.intp]
+Points = NDArray[np.int64]
 
 MAX_INT64_AMOUNT = 2**56
 """Columns with larger amounts hold Python integers, exact and slow. A hundred times this fits int64."""
@@ -36,8 +36,10 @@ CPU_AND_MEMORY = slice(1, 3)
 _LARGEST_IN_KUBERNETES = 2**63 - 1
 _MAX_MEMOIZED = 512
 
-T = TypeVar("T")
-Element = TypeVar("Element", bound=np.generic)
+
+def stack_amounts(rows: Sequence[AmountArray]) -> AmountArray:
+    """Return a table of these rows. It has Python's integers if any row has them."""
+    return cast(AmountArray, np.array(rows))
 
 
 def amount_array(numbers: Sequence[int] | Sequence[Sequence[int]]) -> AmountArray:
@@ -56,7 +58,7 @@ def to_float_array(amounts: AmountArray) -> NDArray[np.float64]:
     return amounts.astype(np.float64)
 
 
-def compress_if_constant(column: NDArray[Element]) -> NDArray[Element]:
+def compress_if_constant[Element: np.generic](column: NDArray[Element]) -> NDArray[Element]:
     """Return a read-only broadcast view, to save memory, if all elements are equal; else the array."""
     if len(column) and np.all(column == column[0]):
         return np.broadcast_to(column[0], column.shape)
@@ -143,7 +145,7 @@ class NodeColumns:
         self.row = {name: row for row, name in enumerate(self.names)}
         self.resources = _resource_names(self.facts) if resources is None else resources
         self.column = {resource: column for column, resource in enumerate(self.resources)}
-        self.allocatable: AmountArray = np.array(
+        self.allocatable = stack_amounts(
             [
                 amount_array([int(facts.allocatable.get(resource, 0)) for facts in self.facts])
                 for resource in self.resources
@@ -200,19 +202,19 @@ class NodeColumns:
         offered = self._offered.get(key)
         if offered is None:
             domains = self.domains(key)
-            offered = self._offered[key] = np.array(
+            offered = self._offered[key] = stack_amounts(
                 [domains.sum_by_domain(column) for column in self.allocatable]
             )
         return offered
 
-    def for_domain(self, key: str, domain: int) -> "NodeColumns":
+    def for_domain(self, key: str, domain: int) -> NodeColumns:
         """Return the columns of the nodes in one topology domain, in the same node and resource order."""
         part = self._parts.get((key, domain))
         if part is None:
             part = self._parts[key, domain] = self.for_rows(self.domains(key).rows_of(domain))
         return part
 
-    def for_rows(self, rows: Rows) -> "NodeColumns":
+    def for_rows(self, rows: Rows) -> NodeColumns:
         """Return the columns of the nodes in `rows`, which must be ascending. The result is not cached."""
         facts = [self.facts[row] for row in rows.tolist()]
         return NodeColumns(
@@ -223,7 +225,7 @@ class NodeColumns:
             gpu_resources=self.gpu_resources,
         )
 
-    def memoized(self, compute: Callable[..., T], shape: PodShape, *more: Hashable) -> T:
+    def memoized[T](self, compute: Callable[..., T], shape: PodShape, *more: Hashable) -> T:
         """Call `compute(self, shape, *more)` with caching. The result must depend only on the arguments."""
         key = (compute, shape, *more)
         found: T | None = self._remembered.get(key)
@@ -239,7 +241,9 @@ class NodeColumns:
         mask[[self.row[name] for name in names if name in self.row]] = True
         return mask
 
-    def map_taints(self, judge: Callable[[tuple[Taint, ...]], int], dtype: type[Element]) -> NDArray[Element]:
+    def map_taints[Element: np.generic](
+        self, judge: Callable[[tuple[Taint, ...]], int], dtype: type[Element]
+    ) -> NDArray[Element]:
         """Apply a function to each node's taints, calling it only once per distinct set of taints."""
         return np.array([judge(taints) for taints in self._taints], dtype=dtype)[self._tainted]
 

@@ -180,7 +180,7 @@ class NodeTable:
             self._rebuild_columns()
         self._recompute_stale_usage()
 
-    def copy(self) -> "NodeTable":
+    def copy(self) -> NodeTable:
         """Return an independent table. It shares the columns, which are replaced and never changed."""
         other = copy(self)
         other._facts = self._facts.copy()

@@ -20,7 +20,7 @@ The first is used as long as the nodes stay the same, so that its caches pass fr
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from operator import add
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, Self, TypeVar, cast
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, Self, cast
 
 import numpy as np
 from numpy.typing import NDArray
@@ -134,7 +134,7 @@ class NodeCache:
     to its NodeUsage, to avoid a reference cycle.
     """
 
-    def __init__(self, usage: "NodeUsage") -> None:
+    def __init__(self, usage: NodeUsage) -> None:
         self._seen = len(usage.touched)
 
     def clone(self) -> Self:
@@ -145,14 +145,14 @@ class NodeCache:
         other._unshare_arrays()
         return other
 
-    def catch_up(self, usage: "NodeUsage") -> None:
+    def catch_up(self, usage: NodeUsage) -> None:
         """Recompute the nodes that have changed in `usage` since the last call."""
         touched = usage.touched[self._seen :]
         if touched:
             self._seen += len(touched)
             self._recompute_rows(usage, touched)
 
-    def _recompute_rows(self, usage: "NodeUsage", touched: list[int]) -> None:
+    def _recompute_rows(self, usage: NodeUsage, touched: list[int]) -> None:
         """Recompute the cached results of the changed nodes. A node index may occur several times."""
         raise NotImplementedError
 
@@ -160,10 +160,6 @@ class NodeCache:
         """Copy the mutable arrays, so that a clone no longer shares them with the original cache."""
         raise NotImplementedError
 
-
-K = TypeVar("K", bound=NodeCache)
-A = TypeVar("A", bound=Hashable)
-W = TypeVar("W", bound=PlacementListener)
 
 SCORED_COLUMNS = slice(-2, None)
 """The columns of `NodeUsage.used` with cpu and memory as scores count them."""
@@ -199,7 +195,7 @@ class NodeUsage:
         ports: HostPorts,
         pods_on_nodes: PodsOnNodes,
         profile: Profile = DEFAULT_PROFILE,
-        outer: "tuple[NodeUsage, Rows] | None" = None,
+        outer: tuple[NodeUsage, Rows] | None = None,
     ) -> None:
         self.columns = columns
         self.profile = profile
@@ -250,7 +246,7 @@ class NodeUsage:
         if self.outer is not None:
             yield from self.outer[0].assumed_and_nominated_peers()
 
-    def for_domain(self, key: str, domain: int) -> "NodeUsage":
+    def for_domain(self, key: str, domain: int) -> NodeUsage:
         """Return a separate NodeUsage for one topology domain, given by its label key and its index.
 
         Pods assumed in the result do not change this NodeUsage. Affinity and spread rules still count the
@@ -260,11 +256,11 @@ class NodeUsage:
             self.columns.domains(key).rows_of(domain), self.columns.for_domain(key, domain)
         )
 
-    def for_rows(self, rows: Rows) -> "NodeUsage":
+    def for_rows(self, rows: Rows) -> NodeUsage:
         """Return a separate usage of only the nodes in `rows`, which must be in ascending order."""
         return self._usage_of_node_subset(rows, self.columns.for_rows(rows))
 
-    def _usage_of_node_subset(self, rows: Rows, part: NodeColumns) -> "NodeUsage":
+    def _usage_of_node_subset(self, rows: Rows, part: NodeColumns) -> NodeUsage:
         inner = NodeUsage(
             part, self.used[:, rows], self.ports, self.pods_on_nodes, self.profile, (self, rows)
         )
@@ -279,10 +275,10 @@ class NodeUsage:
             inner.claims = self.claims.copy_for_nodes(part)
         return inner
 
-    def for_named_domain(self, key: str, name: str) -> "NodeUsage":
+    def for_named_domain(self, key: str, name: str) -> NodeUsage:
         return self.for_domain(key, self.columns.domains(key).names.index(name))
 
-    def copy_for_cycle(self) -> "NodeUsage":
+    def copy_for_cycle(self) -> NodeUsage:
         """An independent copy for one cycle, which begins with the caches of this one."""
         copy = NodeUsage(self.columns, self.used.copy(), self.ports.copy(), self.pods_on_nodes, self.profile)
         copy._copied_from = (self, len(self.touched))
@@ -295,18 +291,18 @@ class NodeUsage:
         if np.object_ in (self.allocatable.dtype, used.dtype):
             self._switch_to_big_ints()
 
-    def outer_usage_if_unchanged(self) -> "tuple[NodeUsage, Rows] | None":
+    def outer_usage_if_unchanged(self) -> tuple[NodeUsage, Rows] | None:
         """Return the parent NodeUsage and these nodes' indexes in it; None if it is absent or changed."""
         return None if self.outer is None or len(self.outer[0].touched) > self._outer_touched else self.outer
 
-    def copy(self) -> "NodeUsage":
+    def copy(self) -> NodeUsage:
         """Return an independent copy. Use it only for Pods that no affinity rule matches."""
         copy = NodeUsage(self.columns, self.used.copy(), self.ports, self.pods_on_nodes, self.profile)
         self._shares_ports = copy._shares_ports = True
         copy._reserved = self._reserved
         return copy
 
-    def copy_with_pods(self, counts: NDArray[np.int64], shape: PodShape) -> "NodeUsage":
+    def copy_with_pods(self, counts: NDArray[np.int64], shape: PodShape) -> NodeUsage:
         filled = self.copy()
         taken = filled.request_vector(shape).taken[:, np.newaxis]
         filled.used += taken * counts.astype(filled.used.dtype)
@@ -380,7 +376,7 @@ class NodeUsage:
         allocatable: list[int] = self.allocatable[:, row].tolist()
         used: list[int] = self.used[:, row].tolist()
         if self._reserved is not None:
-            used = list(map(add, used, self._reserved[:, row].tolist()))
+            used = list(map(add, used, self._reserved[:, row].tolist(), strict=False))
         pods = self.columns.column[PODS]
         places = min(limit, allocatable[pods] - used[pods])
         for column, amount in ask.columns:
@@ -501,7 +497,9 @@ class NodeUsage:
             for row, count in counts.items():
                 self._notify_listeners(shape.peer, row, -count)
 
-    def get_or_add_listener(self, make: Callable[["NodeUsage", PodShape], W], shape: PodShape) -> W:
+    def get_or_add_listener[W: PlacementListener](
+        self, make: Callable[[NodeUsage, PodShape], W], shape: PodShape
+    ) -> W:
         """Return the placement listener of a Pod shape. A new one is notified of earlier placements."""
         listener = self._listeners.get(shape)
         if listener is None:
@@ -515,7 +513,7 @@ class NodeUsage:
             self.ports, self._shares_ports = self.ports.copy(), False
         return self.ports
 
-    def cached(self, make: Callable[["NodeUsage", A], K], about: A) -> K:
+    def cached[A: Hashable, K: NodeCache](self, make: Callable[[NodeUsage, A], K], about: A) -> K:
         """Return an up-to-date per-node cache, built by `make(self, about)` on first use.
 
         If there are too many caches, the least recently used one is dropped.
@@ -531,7 +529,9 @@ class NodeUsage:
         cache.catch_up(self)
         return cache
 
-    def _inherit_cache(self, make: Callable[["NodeUsage", A], K], about: A) -> K | None:
+    def _inherit_cache[A: Hashable, K: NodeCache](
+        self, make: Callable[[NodeUsage, A], K], about: A
+    ) -> K | None:
         """Clone a cache from the NodeUsage that this was copied from; None if it is absent or changed."""
         if self._copied_from is None:
             return None

@@ -74,7 +74,7 @@ class PodsOnNodes:
             known = self._places[peer] = (columns, _to_counts_by_row(self._counts_by_node(peer), columns))
         return known[1]
 
-    def copy(self) -> "PodsOnNodes":
+    def copy(self) -> PodsOnNodes:
         copy = PodsOnNodes()
         copy.namespaces = self.namespaces.copy()
         copy._nodes = self._nodes.copy()

@@ -37,7 +37,7 @@ _NO_TERMS = PodTerms()
 Numbers = NDArray[np.int64]
 
 
-def relevant_topology_counts(usage: NodeUsage, shape: PodShape) -> "TopologyCounts | None":
+def relevant_topology_counts(usage: NodeUsage, shape: PodShape) -> TopologyCounts | None:
     """Return the Pod counts per topology domain; None if no affinity or spread rule affects the Pod."""
     if shape.peer is None:
         return None
@@ -47,12 +47,12 @@ def relevant_topology_counts(usage: NodeUsage, shape: PodShape) -> "TopologyCoun
     )
 
 
-def topology_counts_of(usage: NodeUsage, shape: PodShape) -> "TopologyCounts":
+def topology_counts_of(usage: NodeUsage, shape: PodShape) -> TopologyCounts:
     """Return the per-domain Pod counts for a shape, kept current as Pods are placed. Needs `shape.peer`."""
     return usage.get_or_add_listener(_build_topology_counts, shape)
 
 
-def _build_topology_counts(usage: NodeUsage, shape: PodShape) -> "TopologyCounts":
+def _build_topology_counts(usage: NodeUsage, shape: PodShape) -> TopologyCounts:
     if usage.outer is None:
         counts = TopologyCounts(usage.columns, usage.pods_on_nodes, shape, usage.profile)
         for row, peers in usage.expected.items() if usage.counts_expected_in_domains else ():
@@ -77,14 +77,14 @@ class DomainCounts:
         self._sums = np.zeros(size + 1, dtype=np.int64)  # the last is for nodes in no domain, and stays 0
         self._around: Numbers | None = None
 
-    def for_rows(self, rows: Rows) -> "DomainCounts":
+    def for_rows(self, rows: Rows) -> DomainCounts:
         """Return a copy for the nodes in `rows` alone. Pods on other nodes still count."""
         part = copy(self)
         part.domains, part._target = self.domains[rows], self._target[rows]
         part._sums, part._around = self._sums.copy(), None
         return part
 
-    def empty_copy(self) -> "DomainCounts":
+    def empty_copy(self) -> DomainCounts:
         """Return a counter for the same nodes, with all counts at 0."""
         return DomainCounts(self.domains, self.size, self._target >= 0)
 
@@ -141,7 +141,7 @@ class SpreadCounts(NamedTuple):
             return 0
         return int(by_domain.take(self.eligible).min(initial=2**62))
 
-    def for_rows(self, rows: Rows) -> "SpreadCounts":
+    def for_rows(self, rows: Rows) -> SpreadCounts:
         nominated = self.nominated and self.nominated.for_rows(rows)
         return self._replace(tally=self.tally.for_rows(rows), keyed=self.keyed[rows], nominated=nominated)
 
@@ -197,7 +197,7 @@ class TopologyCounts:
                 for tally, weight in shares:
                     tally.add(places, weight)
 
-    def for_rows(self, rows: Rows) -> "TopologyCounts":
+    def for_rows(self, rows: Rows) -> TopologyCounts:
         """Return a copy of the counts for a subset of the nodes, which are renumbered from 0.
 
         Pods on other nodes still count. Source: kube-scheduler 1.37, PodTopologySpread and InterPodAffinity

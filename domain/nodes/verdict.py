@@ -26,7 +26,7 @@ class FilterVerdict(msgspec.Struct, frozen=True):
             refused |= nodes
         return refused
 
-    def restricted_to(self, nodes: Mask) -> "FilterVerdict":
+    def restricted_to(self, nodes: Mask) -> FilterVerdict:
         return FilterVerdict(
             self.filter,
             {reason: refused & nodes for reason, refused in self.reasons.items()},

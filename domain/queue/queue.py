@@ -32,7 +32,7 @@ help it: docs/decisions/0008-a-rejected-gang-is-retried-only-after-a-relevant-ch
 import enum
 import heapq
 from collections.abc import Callable, Iterator
-from typing import Any, NamedTuple, Protocol, TypeAlias, TypeVar
+from typing import Any, NamedTuple, Protocol
 
 import msgspec
 
@@ -48,11 +48,10 @@ for which kube-scheduler leaves a Pod in its queue of unschedulable Pods."""
 OWN_PLUGIN = "ganger"
 """The plugin name of the gates that only ganger has."""
 
-SortKey: TypeAlias = tuple[int, bool, int, int, int, str, str, str]
+SortKey = tuple[int, bool, int, int, int, str, str, str]
 """The order of the queue, as `Entity.sort_key` gives it."""
 
-_Key = TypeVar("_Key")
-_Entry: TypeAlias = tuple[_Key, int, str]
+type _Entry[Key] = tuple[Key, int, str]
 """An entry of a heap: what the heap is sorted by, then the version and the name of an entity."""
 
 
@@ -231,7 +230,7 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
 class PolicyIndex(Protocol):
     """A scheduling policy's own index of the entities, by which it retries refused ones without hints."""
 
-    def put(self, entity: Entity, queue: "Queue") -> bool:
+    def put(self, entity: Entity, queue: Queue) -> bool:
         """Index an entity of `queue` again, and return whether the policy alone decides when it is tried."""
 
     def drop(self, name: str) -> None:
@@ -309,7 +308,7 @@ class Queue:
         self._touched = set()
         return self._touched
 
-    def copy(self, policy_index: PolicyIndex | None = None) -> "Queue":
+    def copy(self, policy_index: PolicyIndex | None = None) -> Queue:
         """Return an independent queue. A policy owns its index, so pass the copy that the policy has made."""
         other = Queue()
         other.policy_index = policy_index
@@ -495,7 +494,7 @@ class Queue:
         key = entity.due_us, entity.sort_key()
         self._push_to_heap(heap, (key, self._versions[entity.name], entity.name))
 
-    def _push_to_heap(self, heap: list[_Entry[_Key]], entry: _Entry[_Key]) -> None:
+    def _push_to_heap[Key](self, heap: list[_Entry[Key]], entry: _Entry[Key]) -> None:
         """Push an entry onto a heap, after purging its outdated entries if the heap has grown too large."""
         # At this size, over half of the entries are outdated. So the pushes that made them pay for the purge.
         if len(heap) > 2 * len(self._versions) + _SPARE_ENTRIES:
@@ -503,7 +502,7 @@ class Queue:
             heapq.heapify(heap)  # what is left of a heap need not be a heap
         heapq.heappush(heap, entry)
 
-    def _is_entry_current(self, entry: _Entry[_Key]) -> bool:
+    def _is_entry_current[Key](self, entry: _Entry[Key]) -> bool:
         _, version, name = entry
         return self._versions.get(name) == version
 
@@ -548,7 +547,7 @@ class Queue:
             self._push_to_heap(self._ready, (self.entities[name].sort_key(), version, name))
         self._untried.clear()
 
-    def _peek_current(self, heap: list[_Entry[_Key]]) -> _Entry[_Key] | None:
+    def _peek_current[Key](self, heap: list[_Entry[Key]]) -> _Entry[Key] | None:
         """Pop outdated entries off the heap, and return its first current entry without removing it."""
         while heap:
             entry = heap[0]

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from ganger.domain.scheduling.decision import Decision
 
 
-def is_still_valid(decision: "Decision", event: ev.Event, state: State) -> bool:
+def is_still_valid(decision: Decision, event: ev.Event, state: State) -> bool:
     """Whether a scheduling decision may still be committed after an event that it did not see.
 
     False if the event changed something that the decision relies on: see the fields of Decision. New member
@@ -111,7 +111,7 @@ def is_still_valid(decision: "Decision", event: ev.Event, state: State) -> bool:
             assert_never(unknown)
 
 
-def _may_nominate_daemon_pod(decision: "Decision", payload: ev.Payload, state: State) -> bool:
+def _may_nominate_daemon_pod(decision: Decision, payload: ev.Payload, state: State) -> bool:
     """Whether the event brings or changes a DaemonSet's pending Pod that requires a node of the decision."""
     match payload:
         case ev.PodAdded(node=None, wait=ev.Wait()):
@@ -128,16 +128,16 @@ def _may_nominate_daemon_pod(decision: "Decision", payload: ev.Payload, state: S
     return spec.scheduler not in state.schedules and required_node_of(spec.shape) in decision.nodes
 
 
-def _relies_on_pod(decision: "Decision", pod: str, group: str | None, node: str | None) -> bool:
+def _relies_on_pod(decision: Decision, pod: str, group: str | None, node: str | None) -> bool:
     return pod in decision.pods or pod in decision.victims or _is_bound_member(decision, group, node)
 
 
-def _is_bound_member(decision: "Decision", group: str | None, node: str | None) -> bool:
+def _is_bound_member(decision: Decision, group: str | None, node: str | None) -> bool:
     """Whether a Pod on a node is a member of a group of the decision, so that its quorum may change."""
     return group is not None and node is not None and f"PodGroup/{group}" in decision.groups
 
 
-def _loses_member_with_node(decision: "Decision", node: str, state: State) -> bool:
+def _loses_member_with_node(decision: Decision, node: str, state: State) -> bool:
     """Whether `node` has a member of the decided gang. The policy `gpu` counts none on a deleted node."""
     if state.policy is None:
         return False
@@ -145,7 +145,7 @@ def _loses_member_with_node(decision: "Decision", node: str, state: State) -> bo
     return any(_is_bound_member(decision, pod.group, node) for pod in pods)
 
 
-def _bound_pod_may_join_tree(decision: "Decision", added: ev.PodAdded, state: State) -> bool:
+def _bound_pod_may_join_tree(decision: Decision, added: ev.PodAdded, state: State) -> bool:
     """Whether an added, bound Pod may belong to the decided group tree, and so fix its topology domain."""
     if added.group is None or added.node is None or not decision.attempt.entity.startswith(f"{COMPOSITE}/"):
         return False
@@ -153,9 +153,7 @@ def _bound_pod_may_join_tree(decision: "Decision", added: ev.PodAdded, state: St
     return root is None or root.subject == decision.attempt.entity
 
 
-def _is_other_entity_attempt(
-    decision: "Decision", payload: ev.SchedulerConfigured | ev.GroupAttempted
-) -> bool:
+def _is_other_entity_attempt(decision: Decision, payload: ev.SchedulerConfigured | ev.GroupAttempted) -> bool:
     return isinstance(payload, ev.GroupAttempted) and payload.entity != decision.attempt.entity
 
 

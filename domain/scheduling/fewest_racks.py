@@ -11,7 +11,7 @@ can make the count too high. So each choice is confirmed by an attempt.
 from bisect import bisect_left
 from collections.abc import Callable, Iterator, Sequence
 from itertools import accumulate
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import numpy as np
 
@@ -20,8 +20,6 @@ from ganger.domain.nodes.node_columns import NO_DOMAIN, Rows
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.gang import Member, try_pod_group
 from ganger.domain.scheduling.group_to_try import GroupToTry
-
-T = TypeVar("T")
 
 _UNLIMITED: Final = 2**31
 
@@ -39,7 +37,7 @@ class _Rack(NamedTuple):
     has_members: bool
 
 
-def try_in_fewest_racks(
+def try_in_fewest_racks[T](
     branch: GroupToTry, members: Sequence[Member], usage: NodeUsage, attempt: Callable[[NodeUsage], T | None]
 ) -> T | None:
     """Place the members on as few racks as possible; return the result of `attempt`, or None on failure."""

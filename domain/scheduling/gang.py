@@ -10,7 +10,6 @@ Source: kube-scheduler 1.37, PodGroup scheduling cycle and GangScheduling's Plac
 from collections.abc import Sequence
 from collections.abc import Set as AbstractSet
 from itertools import groupby
-from typing import TypeAlias
 
 import msgspec
 
@@ -23,7 +22,7 @@ from ganger.domain.quorum import QuorumCheck, check_quorum
 from ganger.domain.scheduling.diagnosis import Diagnosis, diagnose_unschedulable
 from ganger.domain.scheduling.nominated_nodes import nominated_row_if_fits
 
-Member: TypeAlias = tuple[Pod, PodShape]
+Member = tuple[Pod, PodShape]
 """A Pod, and the fields of it that filters and scores read. Members with equal shapes share one object."""
 
 

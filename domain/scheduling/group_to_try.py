@@ -26,29 +26,29 @@ class GroupToTry(NamedTuple):
     """
 
     group: Group
-    children: "tuple[GroupToTry, ...]" = ()
+    children: tuple[GroupToTry, ...] = ()
     members: tuple[Member, ...] = ()
     bound: int = 0
     running: tuple[RunningMember, ...] = ()
     most: int | None = None
     prefers: tuple[str, ...] | None = None
-    leader_subgroups: "tuple[GroupToTry, ...]" = ()
+    leader_subgroups: tuple[GroupToTry, ...] = ()
     needed: frozenset[str] = frozenset()
     prefers_nominated_domain: bool = False
 
-    def with_minimal_children(self) -> "GroupToTry":
+    def with_minimal_children(self) -> GroupToTry:
         return self._replace(children=tuple(child.limited_to_minimum() for child in self.children))
 
-    def limited_to_minimum(self) -> "GroupToTry":
+    def limited_to_minimum(self) -> GroupToTry:
         """Return a copy in which the group and each descendant get only their minimum."""
         return self.with_minimal_children()._replace(most=max(self.group.min_count - self.bound, 0))
 
-    def without_rack_preferences(self) -> "GroupToTry":
+    def without_rack_preferences(self) -> GroupToTry:
         return self._replace(
             prefers=None, children=tuple(each.without_rack_preferences() for each in self.children)
         )
 
-    def children_with_limits(self) -> "Iterator[tuple[GroupToTry, int | None]]":
+    def children_with_limits(self) -> Iterator[tuple[GroupToTry, int | None]]:
         """Yield (child group, limit) pairs. Skip a child once `limit` earlier children have started.
 
         The limit is `most` minus the later children that already run. None means no limit.
@@ -71,7 +71,7 @@ class GroupToTry(NamedTuple):
         """Whether the group is a PodGroup, and not a composite."""
         return self.group.kind == POD_GROUP
 
-    def walk_groups(self) -> "Iterator[GroupToTry]":
+    def walk_groups(self) -> Iterator[GroupToTry]:
         """The group and all below it, parents first."""
         yield self
         for child in self.children:

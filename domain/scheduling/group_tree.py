@@ -31,7 +31,7 @@ from msgspec.structs import replace
 from ganger.domain.events import PlacementFinding
 from ganger.domain.kube import messages as texts
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.nodes.node_columns import AmountArray
+from ganger.domain.nodes.node_columns import AmountArray, stack_amounts
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.objects import Pod
 from ganger.domain.quorum import QuorumCheck, check_quorum
@@ -84,7 +84,7 @@ class GroupOutcome(msgspec.Struct):
     placed: list[PlacedPod] = msgspec.field(default_factory=list)
     misfits: list[UnfitMembers] = msgspec.field(default_factory=list)
     untried: list[Pod] = msgspec.field(default_factory=list)
-    children: "list[GroupOutcome]" = msgspec.field(default_factory=list)
+    children: list[GroupOutcome] = msgspec.field(default_factory=list)
     domain: str | None = None
     placements: tuple[PlacementFinding, ...] = ()
     refused_with: str | None = None
@@ -113,7 +113,7 @@ class GroupOutcome(msgspec.Struct):
     def has_stopped_search(self) -> bool:
         return bool(self.search_steps) and any(each.search_stopped for each in self.walk_outcomes())
 
-    def walk_outcomes(self) -> "Iterator[GroupOutcome]":
+    def walk_outcomes(self) -> Iterator[GroupOutcome]:
         """The outcomes of the group and of all below it, parents first."""
         yield self
         for child in self.children:
@@ -527,7 +527,7 @@ def _choose_domain_trying_each(
             return trials[number].outcome
     fitting = {number: trial.outcome.placed for number, trial in trials.items() if trial.outcome.succeeded}
     if fitting:
-        asked = np.array([_total_usage_of(placed, usage) for placed in fitting.values()]).T
+        asked = stack_amounts([_total_usage_of(placed, usage) for placed in fitting.values()]).T
         best = best_domain(usage, key, list(fitting), [len(placed) for placed in fitting.values()], asked)
         return _assume_pods_of_domain_trial(trials[best], usage)
     # The group fits in no domain: record what each domain lacks.

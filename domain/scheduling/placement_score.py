@@ -65,7 +65,7 @@ def best_domain(
     counts = np.array(placed, dtype=np.int64)
     full = domain_utilization(usage, key, numbers, asked)
     weights = usage.profile.unranked or usage.profile.weights
-    totals = counts * 100 // max(counts.max(), 1) + full * weights.node_resources_fit
+    totals = counts * 100 // max(*placed, 1) + full * weights.node_resources_fit
     return numbers[int(totals.argmax())]
 
 

@@ -5,7 +5,7 @@ The implementations are `policies.KubeSchedulerRules` and `gpu.policy.GpuRules`.
 
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, ClassVar, NamedTuple, Protocol, TypeAlias
+from typing import Any, ClassVar, NamedTuple, Protocol
 
 import msgspec
 
@@ -23,10 +23,10 @@ from ganger.domain.scheduling.victims import DisruptionUnit
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.state import State
 
-Attempt: TypeAlias = Callable[[Entity], Decision]
+Attempt = Callable[[Entity], Decision]
 """Tries an entity, and leaves the State as it is."""
-Order: TypeAlias = Callable[[Entity], tuple[Any, ...]]
-Units: TypeAlias = Sequence[DisruptionUnit]
+type Order = Callable[[Entity], tuple[Any, ...]]
+Units = Sequence[DisruptionUnit]
 
 
 _SHIFT = 2**31
@@ -104,7 +104,7 @@ class NodeWithVictims(msgspec.Struct, frozen=True):
     @classmethod
     def from_victims(
         cls, node: str, victims: list[DisruptionUnit], violators: Mapping[str, int]
-    ) -> "NodeWithVictims":
+    ) -> NodeWithVictims:
         """Build a node's preemption candidate, summing its victims' PodDisruptionBudget violations."""
         return cls(node, victims, sum(violators.get(unit.name, 0) for unit in victims))
 
@@ -123,7 +123,7 @@ class NodeWithVictims(msgspec.Struct, frozen=True):
         )
 
 
-PreemptionCandidates: TypeAlias = tuple[Sequence[NodeWithVictims], Counter[str]]
+type PreemptionCandidates = tuple[Sequence[NodeWithVictims], Counter[str]]
 """The nodes on which a single Pod fits if it evicts units, in any order, and how many of the other nodes are
 refused for each reason."""
 
@@ -154,7 +154,7 @@ class Policy(Protocol):
     def node_usage_for(self, entity: Entity, own: Sequence[Pod], now: int) -> NodeUsage:
         """Build the node usage for trying a job's Pods. Capacity reserved for other jobs counts as used."""
 
-    def variants_on_preferred_nodes(self, entity: Entity) -> "Sequence[Policy]":
+    def variants_on_preferred_nodes(self, entity: Entity) -> Sequence[Policy]:
         """Return copies of this policy that limit `entity` to preferred nodes, the strictest first.
 
         The scheduler uses the first copy under which the job fits.

@@ -20,7 +20,6 @@ Sources: kube-scheduler 1.37, framework/preemption and DefaultPreemption; KEP-57
 
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
-from typing import TypeAlias
 
 import numpy as np
 
@@ -171,7 +170,7 @@ def preempt_for_pod(policy: Policy, entity: Entity, diagnosis: Diagnosis, now: i
 
 
 def preemption_candidates_for_pod(
-    policy: Policy, entity: Entity, on_node: "UnitsByNode", now: int, order: SparingOrder | None = None
+    policy: Policy, entity: Entity, on_node: UnitsByNode, now: int, order: SparingOrder | None = None
 ) -> PreemptionCandidates:
     """Return the nodes where preemption makes a Pod fit, with their victims, and why other nodes fail."""
     if not on_node:
@@ -186,7 +185,7 @@ def preemption_candidates_for_pod(
     return search(state, usage, shape, on_node, order)
 
 
-UnitsByNode: TypeAlias = Mapping[str, Sequence[DisruptionUnit]]
+type UnitsByNode = Mapping[str, Sequence[DisruptionUnit]]
 """The units with a Pod on each node that is looked at."""
 
 

@@ -23,7 +23,6 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import takewhile
-from typing import TypeAlias
 
 from ganger.domain.kube.host_ports import HostPort, ports_conflict
 from ganger.domain.kube.pod_affinity import Peer
@@ -38,9 +37,9 @@ from ganger.domain.scheduling.pod_rules import current_shape
 from ganger.domain.scheduling.victims import DisruptionUnit
 from ganger.domain.state.state import State
 
-ShapesOnRows: TypeAlias = Sequence[tuple[PodShape, int]]
+type ShapesOnRows = Sequence[tuple[PodShape, int]]
 """Shapes of Pods with the rows of their nodes, in the order of the cycle if they were placed in one."""
-SparingOrder: TypeAlias = Callable[[Collection[DisruptionUnit]], Sequence[DisruptionUnit]]
+type SparingOrder = Callable[[Collection[DisruptionUnit]], Sequence[DisruptionUnit]]
 """Sorts units into the order in which they get their chance to stay."""
 
 

@@ -7,7 +7,7 @@ import enum
 from collections.abc import Iterable, Iterator, Sequence
 from collections.abc import Set as AbstractSet
 from operator import attrgetter
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from ganger.domain.kube.times import LATEST
 from ganger.domain.objects import POD_GROUP, TERMINAL_PHASES, Group, Pod
@@ -16,7 +16,7 @@ from ganger.domain.state.budgets import DisruptionBudget, allowed_disruptions
 from ganger.domain.state.gating import has_rules_of_ganger_schedule
 from ganger.domain.state.state import State
 
-Allowances: TypeAlias = Sequence[tuple[DisruptionBudget, int]]
+type Allowances = Sequence[tuple[DisruptionBudget, int]]
 """Budgets, each with how many more disruptions it allows."""
 
 

@@ -30,7 +30,7 @@ class Tree(msgspec.Struct, frozen=True):
     """
 
     group: Group
-    children: "tuple[Tree, ...]" = ()
+    children: tuple[Tree, ...] = ()
 
     @property
     def levels(self) -> int:
@@ -64,7 +64,7 @@ class Tree(msgspec.Struct, frozen=True):
         below = sorted(child.count_missing_pods(members) for child in self.children)[:needed]
         return sum(below) + needed - len(below)
 
-    def leaves(self) -> "Iterator[Tree]":
+    def leaves(self) -> Iterator[Tree]:
         """Yield the PodGroups of the tree, in order."""
         if self.group.kind == POD_GROUP:
             yield self
@@ -116,7 +116,7 @@ class Forest:
 
     def copy_for(
         self, groups: Mapping[str, Group], composites: Mapping[str, Group], members: Mapping[str, Members]
-    ) -> "Forest":
+    ) -> Forest:
         """Return a copy of the forest that refers to these copies of its groups and members."""
         other = Forest(groups, composites, members)
         other._below = {

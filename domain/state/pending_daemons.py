@@ -39,7 +39,7 @@ class PendingDaemons:
         if node in self.keys_by_node:
             self.changed_nodes.add(node)
 
-    def copy(self) -> "PendingDaemons":
+    def copy(self) -> PendingDaemons:
         other = PendingDaemons()
         other.keys_by_node = self.keys_by_node.copy()
         other.nominated = self.nominated.copy()

@@ -6,7 +6,7 @@ Without such an owner, the Pod's restartPolicy decides.
 """
 
 from collections.abc import Callable
-from typing import Final, TypeAlias
+from typing import Final
 
 from ganger.domain.objects import Pod
 from ganger.domain.state.deadlines import max_run_seconds
@@ -17,7 +17,7 @@ from ganger.domain.state.wanted_pods import controller_of, end_and_operator_of, 
 _MAX_OWNERS: Final = 16
 """Owner references can form a cycle."""
 
-EndOfKind: TypeAlias = Callable[[str], bool | None]
+type EndOfKind = Callable[[str], bool | None]
 """Returns what a kind, such as `RayJob.ray.io`, declares about its end. An older log does not have that."""
 
 

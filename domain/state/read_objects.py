@@ -3,7 +3,7 @@
 No decision depends on them, but for `wanted_pods`, `pod_ends`, `deadlines` and `rack` under the policy `gpu`.
 """
 
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import msgspec
 
@@ -35,7 +35,7 @@ class ReadObject(msgspec.Struct, frozen=True, gc=False, array_like=True):
         return manifest
 
 
-ReadObjects: TypeAlias = dict[str, dict[str, ReadObject]]
+type ReadObjects = dict[str, dict[str, ReadObject]]
 """By kind, such as `Job.batch`, and by key. A kind stays when its last object goes: it was read."""
 
 

@@ -12,7 +12,7 @@ from collections import Counter, OrderedDict
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from types import MappingProxyType
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 import numpy as np
@@ -63,8 +63,6 @@ from ganger.domain.state.snapshots.columns import PodColumns, count_combinations
 from ganger.domain.state.stored_manifests import SpecCache
 from ganger.domain.state.time_limits import TimeLimits
 from ganger.domain.volumes.objects import VolumeObjects
-
-_T = TypeVar("_T")
 
 _VOLUME_KINDS = frozenset(kind.name for kind in VOLUME_KINDS)
 _DEVICE_KINDS = frozenset(kind.name for kind in DEVICE_KINDS)
@@ -137,7 +135,7 @@ class State:
 
     __hash__ = object.__hash__
 
-    def __deepcopy__(self, memo: object) -> "State":
+    def __deepcopy__(self, memo: object) -> State:
         return self.fork(share_pods=False)
 
     def __repr__(self) -> str:
@@ -200,12 +198,12 @@ class State:
             if objects or self.volume_or_device_store(kind) is not None
         )
 
-    def cached(self, what: Hashable, stamp: object, make: Callable[[], _T]) -> _T:
+    def cached[T](self, what: Hashable, stamp: object, make: Callable[[], T]) -> T:
         """Return the cached result of `make()` for a key; compute it again when the `stamp` differs."""
         found = self._remembered.get(what)
         if found is None or found[0] != stamp:
             found = self._remembered[what] = stamp, make()
-        value: _T = found[1]
+        value: T = found[1]
         return value
 
     @property
@@ -824,7 +822,7 @@ class State:
             self.pods[key] = copy(self.pods[key])
         return self.pods[key]
 
-    def fork(self, *, share_pods: bool = True) -> "State":
+    def fork(self, *, share_pods: bool = True) -> State:
         """Return an independent copy of the State: later changes to one do not affect the other.
 
         With `share_pods`, Pods are copied on write (`writable_pod`). Without it, all Pods are copied at once,

@@ -425,7 +425,9 @@ class SpecCache:
         if alike.shape.peer is not None:
             return self.intern_spec(_parse_pod_spec(_decode_json(template), namespace, labels))
         pairs = sorted(labels.items())
-        peer = Peer(namespace=intern(namespace), labels=tuple(map(self._labels.setdefault, pairs, pairs)))
+        peer = Peer(
+            namespace=intern(namespace), labels=tuple(map(self._labels.setdefault, pairs, pairs, strict=True))
+        )
         spec = replace(alike, peer=self._peers.setdefault(peer, peer))
         return self._specs.setdefault(spec, spec)
 

@@ -4,7 +4,7 @@ Sizes are in bytes. Claims are named by `namespace/name`.
 """
 
 from collections.abc import Iterator, Mapping
-from typing import Any, TypeAlias
+from typing import Any
 
 import msgspec
 
@@ -25,7 +25,7 @@ NO_PROVISIONER = "kubernetes.io/no-provisioner"
 
 _MAX_SIZE = 2**63 - 1
 
-Json: TypeAlias = Mapping[str, Any]
+Json = Mapping[str, Any]
 
 
 class VolumeRequest(msgspec.Struct, frozen=True, kw_only=True, gc=False, cache_hash=True):

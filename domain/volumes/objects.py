@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Callable, Hashable, Mapping
-from typing import Any, TypeAlias, TypeVar
+from typing import Any
 
 from ganger.domain.volumes.facts import (
     AttachmentFacts,
@@ -22,7 +22,7 @@ from ganger.domain.volumes.facts import (
     parse_volume_claim,
 )
 
-StorageFacts: TypeAlias = (
+type StorageFacts = (
     VolumeFacts
     | VolumeClaimFacts
     | StorageClassFacts
@@ -45,8 +45,6 @@ _READERS: dict[str, Callable[[str, Json], StorageFacts]] = {
 VOLUME_KIND_NAMES = tuple(_READERS)
 
 _MAX_CACHE_ENTRIES = 256
-
-T = TypeVar("T")
 
 
 class VolumeObjects:
@@ -115,7 +113,7 @@ class VolumeObjects:
         storage_class = self.class_of(claim)
         return claim.volume is None and storage_class is not None and storage_class.waits_for_consumer
 
-    def cached(self, kind: str, what: Callable[..., T], *more: Hashable) -> T:
+    def cached[T](self, kind: str, what: Callable[..., T], *more: Hashable) -> T:
         """Call a function on this store, and cache its result until an object of `kind` changes.
 
         The function must not read objects of other kinds.
@@ -128,7 +126,7 @@ class VolumeObjects:
             found = cache[what, more] = what(self, *more)
         return found
 
-    def copy(self) -> "VolumeObjects":
+    def copy(self) -> VolumeObjects:
         copy = VolumeObjects()
         for kind, table in self._tables.items():
             copy._tables[kind].update(table)

@@ -1,7 +1,6 @@
 """The nodes that can reach a volume: by its node affinity, and by its zone labels."""
 
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Generic, TypeAlias, TypeVar
 
 from ganger.domain.kube.node_selectors import Requirement, SelectorTerm, selects_labels
 from ganger.domain.volumes.facts import VolumeFacts
@@ -25,10 +24,8 @@ TOPOLOGY_ALIASES = {
 }
 """The labels that Karpenter takes for the zone or the region: deprecated ones, and those of CSI drivers."""
 
-Reach: TypeAlias = tuple[SelectorTerm, ...] | None
+Reach = tuple[SelectorTerm, ...] | None
 """Terms of which a node must meet one; None allows all nodes."""
-
-T = TypeVar("T")
 
 
 def node_matches_terms(terms: Reach, labels: Mapping[str, str]) -> bool:
@@ -66,7 +63,7 @@ def _narrowest_requirement(term: SelectorTerm) -> Requirement | None:
     return min(listed, key=lambda each: (each.key != HOSTNAME, each.key in _CURRENT_KEYS), default=None)
 
 
-class NodeAffinityIndex(Generic[T]):
+class NodeAffinityIndex[T]:
     """An index of volumes or storage capacities by node affinity, to find those that a node can reach.
 
     With local disks there are as many affinities as nodes, so each is indexed by one label that it requires.

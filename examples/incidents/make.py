@@ -39,7 +39,7 @@ class Day:
         self._clock = clock
         self._worker = Worker(cluster)
 
-    def at(self, time: str) -> "Day":
+    def at(self, time: str) -> Day:
         """Let the scheduler and the nodes work until `time`, "10:12"."""
         hours, minutes = map(int, time.split(":"))
         self._worker.advance(self._clock, MIDNIGHT + (hours * 60 + minutes) * 60 * SECOND)

@@ -4,7 +4,7 @@ Each has a name, which `why -o json` prints in `notJudged`.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Final, TypeAlias
+from typing import TYPE_CHECKING, Any, Final
 
 from ganger.advising.scheduler_verdicts import HasManifests, gang_system_adapter, is_admitted
 from ganger.advising.unread_kinds import unread_kinds_needed_by
@@ -90,7 +90,7 @@ def unmodelled_scheduler_factors(
 
 def _adapters_by_custom_scheduler(
     cluster: HasManifests, pods: Sequence[Pod], group: Group | None
-) -> "dict[str, GangSystemAdapter | None]":
+) -> dict[str, GangSystemAdapter | None]:
     """Map each non-default scheduler name of the Pods to its adapter, or to None if it is unknown."""
     from ganger.interpreting.workloads.gang_systems.registry import adapter_for_scheduler
 
@@ -113,7 +113,7 @@ def describe_unmodelled_factor(not_judged: str) -> str:
 # Fields of the gangs of other systems that decide where their Pods go, and that ganger does not judge.
 
 
-ManifestOf: TypeAlias = Callable[[Pod | Group], Mapping[str, Any]]
+type ManifestOf = Callable[[Pod | Group], Mapping[str, Any]]
 
 
 def unmodelled_gang_fields(
@@ -140,7 +140,7 @@ def is_below_task_minimums(group: Group) -> bool:
 
 
 def find_unmatched_topology_key(
-    state: State, system: "GangSystemAdapter | None", group: Group | None
+    state: State, system: GangSystemAdapter | None, group: Group | None
 ) -> str | None:
     """Return a topology key of the group's tree that is a label of no node; None if there is none.
 
@@ -168,7 +168,7 @@ def may_choose_other_victims(state: State, preemptors: Iterable[Group | None]) -
     return has_native_group and _may_rank_nodes_by_victims(state)
 
 
-def may_have_other_victims(state: State, job: "JobView") -> bool:
+def may_have_other_victims(state: State, job: JobView) -> bool:
     """Return whether kube-scheduler may evict other Pods for a job, whose PodGroup need not exist yet."""
     if job.groups:
         return may_choose_other_victims(state, job.groups)

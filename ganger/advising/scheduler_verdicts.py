@@ -92,7 +92,7 @@ def is_admitted(cluster: Cluster, state: State, group: Group | None) -> bool | N
     return None if said is None else said.status == "True"
 
 
-def gang_system_adapter(cluster: HasManifests, group: Group | None) -> "GangSystemAdapter | None":
+def gang_system_adapter(cluster: HasManifests, group: Group | None) -> GangSystemAdapter | None:
     """Return the adapter for the third-party system that defines `group`; None for a native or no group."""
     if group is None or not group.foreign:
         return None

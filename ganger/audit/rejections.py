@@ -7,7 +7,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import islice, repeat, starmap
-from typing import Final, Protocol, TypeAlias
+from typing import Final, Protocol
 
 import msgspec
 from msgspec import UNSET, UnsetType
@@ -108,7 +108,7 @@ class Examiner(Protocol):
     def job_of(self, rejection: LoggedRejection) -> str | None: ...
 
 
-_WithCause: TypeAlias = tuple[LoggedRejection, RejectionCause | UnsetType | None]
+type _WithCause = tuple[LoggedRejection, RejectionCause | UnsetType | None]
 
 
 def needs_examiner(wanted: RejectionFilter, by: str | None, *, explain: bool) -> bool:

@@ -13,7 +13,7 @@ import pickle
 import threading
 from bisect import bisect_right
 from hashlib import sha256
-from typing import Final, TypeVar, cast
+from typing import Final, cast
 
 from ganger.history.logged_gaps import read_gaps_split_by_kind
 from ganger.store.bounded_store import BoundedStore
@@ -23,8 +23,6 @@ from ganger.store.log import EventLog
 MAX_BYTES: Final = 32 * 2**20
 _BYTES_OF_ENTRY: Final = 200
 """The key of a result, and its place in the store."""
-
-_T = TypeVar("_T")
 
 
 class PastHarm:
@@ -37,7 +35,7 @@ class PastHarm:
         self._start = EMPTY_HEAD
         self._head = EMPTY_HEAD
 
-    def results_for(self, log: EventLog) -> "PastResults":
+    def results_for(self, log: EventLog) -> PastResults:
         """Return the results that hold for `log` as it is now. They serve one search."""
         with self._lock:
             start = log.head_before_start()
@@ -71,10 +69,10 @@ class PastResults:
         for gap in gaps:
             self._digests.append(_digest_of((self._digests[-1], gap)))
 
-    def recall(self, kind: type[_T], question: object, until: int) -> _T | None:
+    def recall[T](self, kind: type[T], question: object, until: int) -> T | None:
         """Return the result of this type for a question; None if it is not known."""
         body = self._store.get(self._key_of(kind, question, until))
-        return None if body is None else cast(_T, pickle.loads(body))
+        return None if body is None else cast(T, pickle.loads(body))
 
     def keep(self, result: object, question: object, until: int) -> None:
         """Remember a complete result, unless the search has met damage or a prune, which may have cut it."""

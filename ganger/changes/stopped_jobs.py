@@ -81,7 +81,7 @@ def _removed_single_pods(period: ExaminedPeriod, rows: Sequence[JobRow]) -> list
 
 
 def _victims_among(
-    stops: Iterable[Stop], row: JobRow, period: ExaminedPeriod, suspects: "_Suspects", search: HarmSearch
+    stops: Iterable[Stop], row: JobRow, period: ExaminedPeriod, suspects: _Suspects, search: HarmSearch
 ) -> Iterator[Victim]:
     for stop in stops:
         if stop.position <= period.since.position or _only_moved_service(stop, row):

@@ -8,7 +8,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property, partial
 from itertools import pairwise
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from ganger.audit.periods.turns import JobNeeds
 from ganger.changes.items import JobHarm
@@ -104,9 +104,6 @@ class _Blamed(NamedTuple):
 
     victim: Victim | None
     is_refused: bool = False
-
-
-_Result = TypeVar("_Result", _Verdicts, _Blamed)
 
 
 class StuckJobs:
@@ -285,10 +282,10 @@ class _PastMoment:
             self._is_final = False
         return found
 
-    def _recall(self, kind: type[_Result], question: object) -> _Result | None:
+    def _recall[Result: (_Verdicts, _Blamed)](self, kind: type[Result], question: object) -> Result | None:
         return self._past.recall(kind, question, self._now) if self._is_final else None
 
-    def _keep(self, result: _Result, question: object) -> None:
+    def _keep[Result: (_Verdicts, _Blamed)](self, result: Result, question: object) -> None:
         if self._is_final:
             self._past.keep(result, question, self._now)
 

@@ -3,7 +3,7 @@
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import Final, NamedTuple, TypeAlias, TypeVar
+from typing import Final, NamedTuple
 
 from ganger.audit.periods.turns import JobNeeds
 from ganger.changes.hints import LIST_NOTES, SET_END
@@ -19,12 +19,10 @@ from ganger.interpreting.findings.changes import Blame, Change, Operation
 from ganger.interpreting.findings.finding import Remedy
 from ganger.why.waiting.failed_checks import CheckGuard
 
-OnProgress: TypeAlias = Callable[[str, int, int], None]
+type OnProgress = Callable[[str, int, int], None]
 """Takes what is being examined, the number that is done, and the total; 0 if it is not known."""
 
 _MOST_NOTES: Final = 2
-
-_T = TypeVar("_T")
 
 
 class Victim(NamedTuple):
@@ -91,7 +89,7 @@ class HarmSearch:
     def new_budget(self) -> SearchBudget:
         return SearchBudget(stop=self.is_late, finds_contributors=True)
 
-    def until_deadline(self, what: str, items: Sequence[_T]) -> Iterator[_T]:
+    def until_deadline[T](self, what: str, items: Sequence[T]) -> Iterator[T]:
         """Yield `items` while there is time, and report the progress. `what` names them in the plural."""
         for done, item in enumerate(items):
             if self.is_late():

@@ -89,7 +89,7 @@ def wrap_for_stream(line: str, stream: TextIO, *, lead: str = "", hang: int = 0)
     return margin + f"\n{margin}{' ' * hang}".join(each.plain for each in lines)
 
 
-def staleness_notes(gaps: "Sequence[str] | UnsetType") -> list[str]:
+def staleness_notes(gaps: Sequence[str] | UnsetType) -> list[str]:
     """Return a "may be out of date" note for each period in which the cluster was not watched."""
     return [f"This may be out of date: {gap}" for gap in gaps or ()]
 
@@ -104,7 +104,7 @@ def wants_colour(stream: TextIO) -> bool:
     return is_terminal(stream) and not os.environ.get("NO_COLOR")
 
 
-def _rich_console(stream: TextIO) -> "Console":
+def _rich_console(stream: TextIO) -> Console:
     """A rich console that writes to `stream` and does not break long lines."""
     from rich.console import Console
 
@@ -115,7 +115,7 @@ def _rich_console(stream: TextIO) -> "Console":
     )
 
 
-def print_text(text: "Text") -> None:
+def print_text(text: Text) -> None:
     """Print a rich Text to standard output, in colour only on a terminal."""
     text.plain = replace_unsafe_characters(text.plain)
     if wants_colour(sys.stdout):
@@ -172,7 +172,7 @@ class StderrDisplay(Display):
 
 
 class _TerminalBar(ProgressBar):
-    def __init__(self, title: str, progress: "Progress") -> None:
+    def __init__(self, title: str, progress: Progress) -> None:
         self._progress = progress
         self._task = progress.add_task(title, total=None)
 

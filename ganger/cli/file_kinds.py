@@ -22,7 +22,7 @@ class FileKind(NamedTuple):
     def includes(self, file: Path) -> bool:
         try:
             return self.recognizes(file)
-        except (BadArchive, PermissionError):
+        except BadArchive, PermissionError:
             return False
 
 

@@ -234,7 +234,7 @@ def run(arguments: Sequence[str], program: str = "ganger") -> int:
         return code or 0
     except click.exceptions.Exit as done:
         return done.exit_code
-    except (KeyboardInterrupt, click.Abort):
+    except KeyboardInterrupt, click.Abort:
         return EXIT_INTERRUPTED
     except BrokenPipeError:
         _discard_stdout()

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 from functools import wraps
 from pathlib import Path
-from typing import Any, Protocol, TypeVar, cast
+from typing import Any, Protocol, cast
 
 import click
 from click.core import ParameterSource
@@ -19,13 +19,11 @@ from ganger.sources.api_server.overrides import NO_OVERRIDES
 
 pass_settings = click.make_pass_decorator(Settings)
 
-Command = TypeVar("Command", bound=Callable[..., object])
-
 
 class Decorator(Protocol):
     """Adds options to a command, and keeps its type."""
 
-    def __call__(self, command: Command, /) -> Command: ...
+    def __call__[Command: Callable[..., object]](self, command: Command, /) -> Command: ...
 
 
 class KindParam(click.ParamType[str]):
@@ -232,7 +230,7 @@ def saved_files_option(*names: str) -> Decorator:
 def cluster_source_options(*names: str, files: str = "--from") -> Decorator:
     """Return a decorator that adds `--context`, `--kubeconfig`, `--kinds` and an option for dump files."""
 
-    def decorate(command: Command) -> Command:
+    def decorate[Command: Callable[..., object]](command: Command) -> Command:
         @wraps(command)
         def apply_source_options(
             *args: object,
@@ -263,7 +261,7 @@ def log_file_option(argument: str | None = None) -> Decorator:
     With `argument`, the file can also be given as an argument of that name.
     """
 
-    def decorate(command: Command) -> Command:
+    def decorate[Command: Callable[..., object]](command: Command) -> Command:
         @wraps(command)
         def apply_log_file(*args: object, sources: tuple[Path, ...], **options: Any) -> object:
             if argument is not None and (file := options.pop(argument)) is not None:

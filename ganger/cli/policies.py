@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from ganger.domain.events import SchedulerConfigured
 
 
-def read_scheduler_config(path: str) -> "SchedulerConfigured":
+def read_scheduler_config(path: str) -> SchedulerConfigured:
     """Read a KubeSchedulerConfiguration file. Raises CannotDo with all its faults."""
     from ganger.interpreting.admission.configuration.read import read_configuration
     from ganger.questions import manifest_files

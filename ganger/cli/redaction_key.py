@@ -27,11 +27,11 @@ class Codebook:
     codes: Mapping[str, str]
 
     @classmethod
-    def empty(cls, path: Path | None) -> "Codebook":
+    def empty(cls, path: Path | None) -> Codebook:
         return cls(path, {})
 
     @classmethod
-    def read(cls, path: Path) -> "Codebook":
+    def read(cls, path: Path) -> Codebook:
         """Read the key file; return an empty Codebook if it is missing. Raises CannotDo if invalid."""
         try:
             content = path.read_bytes()

@@ -46,7 +46,7 @@ def wrap_text(text: Text, width: int, hang: int = 0) -> list[Text]:
 
 
 @cache
-def _wrapping_console() -> "Console":
+def _wrapping_console() -> Console:
     """Return a dummy console, which rich requires for wrapping text. Nothing is printed to it."""
     from rich.console import Console
 

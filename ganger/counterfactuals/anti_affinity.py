@@ -1,7 +1,7 @@
 """The nodes from which the required anti-affinity of bound Pods bars a job."""
 
 from collections.abc import Iterable, Mapping
-from typing import Any, TypeAlias
+from typing import Any
 
 import numpy as np
 
@@ -11,7 +11,7 @@ from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 
-BarringTerms: TypeAlias = frozenset[PodTerm]
+type BarringTerms = frozenset[PodTerm]
 """The anti-affinity terms of bound Pods that select a waiting Pod."""
 
 

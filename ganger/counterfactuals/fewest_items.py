@@ -7,14 +7,11 @@ The number of such sets grows exponentially, so only a limited number of them is
 
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from itertools import accumulate, islice
-from typing import TypeVar
 
 from ganger.counterfactuals.trials import SurelyNeeded, minimal_subset
 
-T = TypeVar("T", bound=Hashable)
 
-
-def fewest_subset(
+def fewest_subset[T: Hashable](
     known: tuple[T, ...],
     items: Sequence[T],
     is_enough: Callable[[tuple[T, ...]], bool],

@@ -9,7 +9,7 @@ from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from functools import cached_property, reduce
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 import numpy as np
 
@@ -29,7 +29,7 @@ from ganger.domain.scheduling.nominated_nodes import blocking_daemon_pods, reser
 from ganger.domain.state.asks import demand_of
 from ganger.domain.state.state import State
 
-Amounts: TypeAlias = tuple[int, ...]
+Amounts = tuple[int, ...]
 """One amount for each resource that the job's Pods request, always in the same order."""
 _DENOMINATOR: Final = 2**64
 """Fractions are rounded up, which can only lower the bound."""
@@ -258,7 +258,7 @@ class Rivalry:
             unlike = tuple(each for each in self._shapes.items() if each[0] != shape)
             add_rival(MinimumDemand(unlike, 1, self._own.priority, self._pods[0].spec.scheduler), 1)
         free = zip(*(usage.free(usage.columns.column[n])[rows].tolist() for n in (PODS, *names)), strict=True)
-        nodes = Counter(map(FreeNode, free, map(frozenset, on_rows)))
+        nodes = Counter(map(FreeNode, free, map(frozenset, on_rows), strict=False))
         if new is not None:
             whole = tuple(int(new.allocatable[name]) for name in (PODS, *names))
             nodes[FreeNode(whole, frozenset(on_new))] += number

@@ -60,7 +60,7 @@ class SearchBudget:
         """Record an error of the search `name` in `failures`, so that the rest of the answer is not lost."""
         try:
             yield
-        except (BudgetExhausted, CorruptLog, PluginError):
+        except BudgetExhausted, CorruptLog, PluginError:
             raise
         except SURVIVED_ERRORS as error:
             self.failures[name] = type(error).__name__

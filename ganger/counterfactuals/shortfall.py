@@ -42,7 +42,7 @@ class RoomShortfall:
         pods: Sequence[Pod],
         needed: int,
         topology_key: str | None,
-        today: "RoomShortfall | None" = None,
+        today: RoomShortfall | None = None,
     ) -> None:
         self._today = today
         usage = state.nodes.usage_for_cycle()

@@ -8,7 +8,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Collection, Hashable, Sequence
 from contextlib import suppress
 from functools import cache
-from typing import Final, NamedTuple, Protocol, TypeAlias, TypeVar
+from typing import Final, NamedTuple, Protocol
 
 from msgspec.structs import replace
 
@@ -17,9 +17,7 @@ from ganger.interpreting.findings.edits import Edit
 from ganger.interpreting.findings.finding import Fix, Remedy
 from ganger.interpreting.findings.remedy_kinds import FEWER_RULES_KINDS
 
-T = TypeVar("T", bound=Hashable)
-
-SurelyNeeded: TypeAlias = Callable[[Sequence[T]], Collection[T]]
+type SurelyNeeded[T: Hashable] = Callable[[Sequence[T]], Collection[T]]
 """Returns the items without which the other items are not enough, as far as a count can tell."""
 
 _FEW_ITEMS: Final = 4
@@ -38,7 +36,7 @@ class TrialResult(NamedTuple):
     placed: int = 0
     """How many of the Pods that were asked about got a node."""
 
-    def is_as_good_as(self, other: "TrialResult") -> bool:
+    def is_as_good_as(self, other: TrialResult) -> bool:
         harms_more = self.wastes_gpus > other.wastes_gpus or not set(self.evicted) <= set(other.evicted)
         return self.started and self.placed >= other.placed and not harms_more
 
@@ -62,7 +60,7 @@ def smallest_sufficient_number(most: int, is_enough: Callable[[int], bool], gues
     return least if least <= most else None
 
 
-def minimal_subset(
+def minimal_subset[T: Hashable](
     items: Sequence[T],
     is_enough: Callable[[tuple[T, ...]], bool],
     guess: int = 0,
@@ -88,7 +86,9 @@ def minimal_subset(
     return subset
 
 
-def needed_parts(parts: Sequence[T], has_same_result: Callable[[tuple[T, ...]], bool]) -> tuple[T, ...]:
+def needed_parts[T: Hashable](
+    parts: Sequence[T], has_same_result: Callable[[tuple[T, ...]], bool]
+) -> tuple[T, ...]:
     """Return the `parts` of a tested remedy, less each part without which a trial `has_same_result`.
 
     A part stays if no trial or no budget is left for it. So the returned parts were always tested together.
@@ -144,7 +144,7 @@ class Prover:
             self.not_helpful.append(make(most))
         return None
 
-    def find_fewest_items(
+    def find_fewest_items[T: Hashable](
         self,
         items: Sequence[T],
         make: Callable[[Sequence[T]], Remedy],
@@ -160,7 +160,7 @@ class Prover:
             self.not_helpful.append(make(items))
         return None
 
-    def without_needless_parts(
+    def without_needless_parts[T: Hashable](
         self, proved: Remedy, parts: Sequence[T], make: Callable[[Sequence[T]], Remedy]
     ) -> Remedy:
         """Return `proved`, which is `make(parts)`, with only the parts that its result needs."""

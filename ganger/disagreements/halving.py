@@ -1,12 +1,9 @@
 """Shrinks a list by halving, for as long as a test accepts what is left."""
 
 from collections.abc import Callable, Sequence
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
-def drop_unneeded(items: Sequence[T], enough: Callable[[Sequence[T]], bool]) -> Sequence[T]:
+def drop_unneeded[T](items: Sequence[T], enough: Callable[[Sequence[T]], bool]) -> Sequence[T]:
     """Shrink `items` while `enough` accepts them: large chunks first, then single items, from the end."""
     size = len(items)
     while size:

@@ -5,7 +5,7 @@ name. A gang of another system becomes a PodGroup of Kubernetes.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from ganger.domain.kube import kinds
 from ganger.domain.objects import POD_GROUP, Group, Pod
@@ -14,7 +14,7 @@ from ganger.domain.volumes.facts import BIND_COMPLETED, SELECTED_NODE
 from ganger.interpreting.admission.api_types.storage import PersistentVolumeSource
 from ganger.interpreting.admission.claims.volumes import volume_sources_of
 
-Manifest: TypeAlias = dict[str, Any]
+Manifest = dict[str, Any]
 
 _POD_FIELDS: Final = (
     "affinity hostNetwork nodeSelector overhead resources tolerations topologySpreadConstraints"

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 import msgspec
 from msgspec import UNSET
@@ -24,7 +24,7 @@ from ganger.interpreting.findings.changes import FieldChange
 from ganger.store.chain import StoredEvent
 from ganger.worker.object_views import record_of
 
-EventAt: TypeAlias = Callable[[int], StoredEvent | None]
+EventAt = Callable[[int], StoredEvent | None]
 """Returns the event at a position; None if it was pruned, or if the reader may not see it."""
 
 

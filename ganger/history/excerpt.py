@@ -73,7 +73,7 @@ class Excerpt:
         return [each for each in lives if self.uid in (None, each.uid)]
 
     @cached_property
-    def declared_waits(self) -> "list[DeclaredWait]":
+    def declared_waits(self) -> list[DeclaredWait]:
         """Return the waits of the jobs that have declared a gang; empty for any other object."""
         if self.kind is not POD_GROUP or not self.subjects or not self.cluster.is_observed:
             return []

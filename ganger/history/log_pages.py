@@ -1,7 +1,7 @@
 """Pages of the log and of a history, as the HTTP API and the Python interface return them."""
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
@@ -13,7 +13,7 @@ from ganger.history.gaps import damage_notes
 from ganger.store.chain import StoredEvent
 
 if TYPE_CHECKING:
-    AnyPayload: TypeAlias = Payload
+    AnyPayload = Payload
 else:
     AnyPayload = Any  # msgspec has no schema for a union whose tag is outside of its members
 

@@ -10,7 +10,7 @@ from array import array
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Collection, Hashable, Iterable, Iterator, Sequence
-from typing import Final, TypeAlias
+from typing import Final
 from weakref import WeakKeyDictionary
 
 from msgspec import UNSET
@@ -27,7 +27,7 @@ _OUTLINES_IN_MEMORY: Final = 64
 _EVENTS_IN_MEMORY: Final = 1_000_000
 """For all outlines of a cluster, which take up to 32 bytes for each event. A longer one is kept alone."""
 
-_Topic: TypeAlias = tuple[str, ...]
+type _Topic = tuple[str, ...]
 
 
 class Outline:

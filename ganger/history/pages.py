@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from itertools import islice
 from operator import attrgetter
-from typing import Final, Generic, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -15,8 +15,6 @@ from ganger.history.outlines import Outline, kept_outline, new_outline
 from ganger.store.chain import StoredEvent
 from ganger.store.log import PAGE
 from ganger.store.page_size import take_page
-
-_Item = TypeVar("_Item", StoredEvent, HistoryEntry)
 
 _FEWEST_EVENTS_IN_A_READ: Final = 32
 
@@ -37,10 +35,10 @@ class PageRequest:
     """Whether a page of `PAGE_BYTES` ends before its `limit`."""
 
 
-class Page(NamedTuple, Generic[_Item]):
+class Page[Item: (StoredEvent, HistoryEntry)](NamedTuple):
     """The items of a page, and the position at which the next page begins; None on the last page."""
 
-    items: list[_Item]
+    items: list[Item]
     next: int | None
 
 
@@ -87,9 +85,9 @@ def page_of_entries(
     return _page_by_outline(excerpt, request, read, with_context=True)
 
 
-def _page_by_outline(
-    excerpt: Excerpt, request: PageRequest, read: Callable[[Outline], Iterable[_Item]], *, with_context: bool
-) -> Page[_Item]:
+def _page_by_outline[Item: (StoredEvent, HistoryEntry)](
+    excerpt: Excerpt, request: PageRequest, read: Callable[[Outline], Iterable[Item]], *, with_context: bool
+) -> Page[Item]:
     """If the log has grown, a kept outline still gives the later pages that end within it.
 
     It gives no first page, since a new group brings the earlier events of its Pods into a history.
@@ -114,7 +112,9 @@ def _runs_of_positions(excerpt: Excerpt, outline: Outline, request: PageRequest)
         yield from excerpt.cluster.log.pages_of_positions(run)
 
 
-def _take_page(in_order: Iterable[_Item], request: PageRequest) -> Page[_Item]:
+def _take_page[Item: (StoredEvent, HistoryEntry)](
+    in_order: Iterable[Item], request: PageRequest
+) -> Page[Item]:
     limit = request.limit
     wanted = (each for each in in_order if _is_wanted(each, request))
     if limit is None:

@@ -431,13 +431,13 @@ class TimeWindow(NamedTuple):
     def contains(self, time: int) -> bool:
         return self.begin <= time <= self.end
 
-    def extended_to(self, time: int) -> "TimeWindow":
+    def extended_to(self, time: int) -> TimeWindow:
         return TimeWindow(min(self.begin, time), max(self.end, time))
 
     def clamp(self, time: int) -> int:
         return min(max(time, self.begin), self.end)
 
-    def subwindow(self, begin: int, length: int) -> "TimeWindow":
+    def subwindow(self, begin: int, length: int) -> TimeWindow:
         """Return a window of `length` from `begin`, shifted and shortened to fit inside this window."""
         length = min(max(length, MIN_WINDOW), self.length)
         begin = min(max(begin, self.begin), self.end - length)

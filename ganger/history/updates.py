@@ -1,7 +1,7 @@
 """Compares each logged version of an object with the version before it."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 import msgspec
 from msgspec import UNSET
@@ -17,7 +17,7 @@ from ganger.interpreting.findings.changes import FieldChange
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
 
-EarlierEvents: TypeAlias = Callable[[str, int, Sequence[str]], Iterable[StoredEvent]]
+type EarlierEvents = Callable[[str, int, Sequence[str]], Iterable[StoredEvent]]
 """Returns the events of a subject before a position that have one of some types, the newest first."""
 
 _NODE_NAME: Final = ("spec", "nodeName")

@@ -79,7 +79,7 @@ class JobLifecycle(msgspec.Struct, array_like=True, gc=False):
             if each >= stage:
                 setattr(self, field, None)
 
-    def with_ascending_timestamps(self) -> "JobLifecycle":
+    def with_ascending_timestamps(self) -> JobLifecycle:
         """Return a copy with the timestamps clamped into chronological order.
 
         They can be out of order because Kubernetes records whole seconds, and the log can see a change late.

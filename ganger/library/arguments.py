@@ -5,7 +5,6 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from datetime import datetime, timedelta
 from os import PathLike, fspath
-from typing import TypeAlias
 
 from ganger.history.times.written_times import format_in_utc
 from ganger.interpreting.admission.given_objects import ManifestOrModel, ObjectModel, as_manifest
@@ -14,10 +13,10 @@ from ganger.questions.manifest_files import PastedText
 from ganger.questions.moments import normalize_moment
 from ganger.questions.notes import collect_notes, print_logs_as_notes
 
-StrPath: TypeAlias = str | PathLike[str]
-When: TypeAlias = int | str | datetime | timedelta
+StrPath = str | PathLike[str]
+When = int | str | datetime | timedelta
 """A position, a text as for `--at`, a time, or an age."""
-ManifestSource: TypeAlias = StrPath | ManifestOrModel
+ManifestSource = StrPath | ManifestOrModel
 """A manifest, a model, the path of a file or a folder of manifests, or their text if it has several lines."""
 
 

@@ -3,8 +3,6 @@
 A question imports its code when it is asked, since most tests with a MemoryCluster ask none.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager

@@ -698,7 +698,7 @@ class CompositePodGroupTemplate(Model):
     priority: Int32 | None = None
     preemption_policy: str | None = None
     pod_group_templates: list[PodGroupTemplate] | None = None
-    composite_pod_group_templates: "list[CompositePodGroupTemplate] | None" = None
+    composite_pod_group_templates: list[CompositePodGroupTemplate] | None = None
 
 
 class TypedLocalObjectReference(Model):

@@ -18,7 +18,7 @@ _SNIFF_BYTES: Final = 1 << 14
 
 
 def read_load_from_file(
-    path: Path, declarations: "Sequence[JobKind]" = ()
+    path: Path, declarations: Sequence[JobKind] = ()
 ) -> tuple[Load | None, tuple[str, ...]]:
     """Read the nodes and jobs to simulate from a trace or cluster dump, with notes on skipped input.
 

@@ -231,7 +231,7 @@ class Load(msgspec.Struct, frozen=True, kw_only=True):
         whole = tuple(replace(job, pods=(*job.pods, *job.later)) if job.later else job for job in self.jobs)
         return map(bool, replace(self, jobs=whole).gpus_per_job())
 
-    def with_speedup(self, factor: int | Fraction) -> "Load":
+    def with_speedup(self, factor: int | Fraction) -> Load:
         """Return a copy in which arrivals and changes come `factor` times as fast; run times stay."""
 
         def scale_time(at: int) -> int:

@@ -11,13 +11,12 @@ from concurrent.futures import CancelledError, Executor, Future, ThreadPoolExecu
 from contextlib import contextmanager, suppress
 from threading import Event, Lock, Thread, get_ident
 from time import monotonic
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from distributed import Client, KilledWorker, Reschedule, get_worker
 
 from ganger.plan.load import CannotPlan
 
-_T = TypeVar("_T")
 _POLL_S: Final = 0.5
 _LOST_TIMEOUT_S: Final = 15
 """Seconds that the cluster may be without a worker or an answer. A nanny restarts a worker sooner."""
@@ -43,7 +42,7 @@ class DaskExecutor(Executor):
             raise CannotPlan(f"{self._scheduler} does not answer: {error}") from error
         self._executor: Executor = self._client.get_executor()
 
-    def submit(self, fn: Callable[..., _T], /, *args: Any, **kwargs: Any) -> Future[_T]:
+    def submit[T](self, fn: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
         """Submit a task that stops when cancelled. Raises CannotPlan if the cluster is lost."""
         if self._client.status != "running":
             raise CannotPlan(self._problem)
@@ -95,12 +94,12 @@ class DaskExecutor(Executor):
                 elif monotonic() - seen > _LOST_TIMEOUT_S:
                     self._problem = f"{self._scheduler} has had no worker for {_LOST_TIMEOUT_S} seconds"
                     break
-            except (OSError, RuntimeError):
+            except OSError, RuntimeError:
                 break
         self._close()
 
 
-def _run_until_cancelled(function: Callable[..., _T], /, *args: Any, **kwargs: Any) -> _T:
+def _run_until_cancelled[T](function: Callable[..., T], /, *args: Any, **kwargs: Any) -> T:
     """Call `function` in a thread of its own, and stop it when Dask has cancelled this task."""
     worker = get_worker()
     task = worker.state.tasks[worker.get_current_task()]

@@ -113,7 +113,7 @@ class CapacityPlan(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
                 del row["groups"]
         return whole
 
-    def with_only_goal_job_waits(self) -> "CapacityPlan":
+    def with_only_goal_job_waits(self) -> CapacityPlan:
         """Return a copy whose wait statistics cover only the jobs that the wait goal is about."""
         was = self.recorded
         if isinstance(was, GoalRecordedWaits):

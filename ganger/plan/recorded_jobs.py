@@ -164,7 +164,7 @@ class RecordedJobs:
         had_nodes_before = row.bound is not None and row.bound < self.begin
         return 0 if had_nodes_before else min(row.needs, members)
 
-    def _first_pods(self, members: Sequence[_Member], groups: "_JobGroups", needs: int) -> Iterator[LoadPods]:
+    def _first_pods(self, members: Sequence[_Member], groups: _JobGroups, needs: int) -> Iterator[LoadPods]:
         # Too few found members could end before the others have nodes, and then a gang could never start.
         keeps_nodes = sum(each.first.was_found for each in members) >= needs
         for member in members:
@@ -174,9 +174,7 @@ class RecordedJobs:
                 pods = replace(pods, node=first.life.node, started_us=first.life.bound)
             yield pods
 
-    def _later_pods(
-        self, later: Iterable[_Member], groups: "_JobGroups", complete: int
-    ) -> Iterator[LoadPods]:
+    def _later_pods(self, later: Iterable[_Member], groups: _JobGroups, complete: int) -> Iterator[LoadPods]:
         for member in later:
             pods = self._to_load_pods(member, groups.number_of(member.first))
             yield replace(pods, after_us=member.first.arrives_us - complete)

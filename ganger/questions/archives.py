@@ -99,7 +99,7 @@ def require_empty_cluster_log(settings: Settings) -> None:
             raise StreamNotEmpty(settings.cluster, newest)
 
 
-def import_exported_log(settings: Settings, path: Path) -> "LogHead":
+def import_exported_log(settings: Settings, path: Path) -> LogHead:
     """Import an exported log, after all its events were validated."""
     from ganger.exporting.validate_log import validate_log
     from ganger.questions.open_cluster import build_caches_or_warn, open_configured_store

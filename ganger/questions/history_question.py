@@ -95,7 +95,7 @@ def read_entry_page(
 @skipping_damage()
 def read_story_page(
     cluster: Cluster, ref: Ref, question: HistoryQuestion, *, sees: Callable[[str], bool] = always_visible
-) -> "StoryPage":
+) -> StoryPage:
     """Return the waits and runs of a job, with their causes. Raises like `read_event_page`."""
     from ganger.audit.story.story import build_story_page  # slow to import, and only this view needs it
 

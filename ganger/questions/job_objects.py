@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import cache
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
@@ -31,9 +31,9 @@ from ganger.questions.manifest_files import Manifests, add_location_to_errors
 from ganger.questions.notes import format_kind_counts, print_note, warn
 from ganger.questions.targets import NamedObject
 
-_Manifest: TypeAlias = dict[str, Any]
+_Manifest = dict[str, Any]
 
-ListStored: TypeAlias = Callable[[Kind, str], Sequence[_Manifest]]
+type ListStored = Callable[[Kind, str], Sequence[_Manifest]]
 """Lists a cluster's objects of a kind in a namespace."""
 
 

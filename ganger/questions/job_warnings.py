@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
-from typing import Any, TypeAlias
+from typing import Any
 
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
@@ -11,7 +11,7 @@ from ganger.interpreting.workloads.jobs.declared_gangs import describe_ignored_g
 from ganger.interpreting.workloads.jobs.pods_of_jobs import ExpandedJob
 from ganger.questions.notes import warn
 
-ServedSchedulers: TypeAlias = Callable[[], Collection[str] | None]
+type ServedSchedulers = Callable[[], Collection[str] | None]
 """Returns the values of `schedulerName` that a cluster serves; None if the user may not read them."""
 
 

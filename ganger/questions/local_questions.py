@@ -53,7 +53,7 @@ class LocalQuestions:
     @skipping_damage()
     def why(
         self, target: NameQuery, *, at: str | None, level: int, deadline: float | None
-    ) -> "tuple[Explanation, bool]":
+    ) -> tuple[Explanation, bool]:
         """Return why an object or job has not started, and whether the name resolved to a job."""
         from ganger.why.question import search_budget, why, why_job
 
@@ -71,7 +71,7 @@ class LocalQuestions:
     @skipping_damage()
     def reproduce(
         self, target: NameQuery, *, at: str | None, redact: bool, deadline: float | None
-    ) -> "Reproduction":
+    ) -> Reproduction:
         """Return the fewest objects that give the answer for `target`. Shows progress on a terminal.
 
         Without `at`, a job that no longer waits is taken at its last rejection, and the first note says so.
@@ -96,8 +96,8 @@ class LocalQuestions:
         return replace(reproduction, notes=(past.note, *reproduction.notes))
 
     def _reproduce_at(
-        self, moment: "Moment", asked: ResolvedName, *, redact: bool, deadline: float | None
-    ) -> "Reproduction":
+        self, moment: Moment, asked: ResolvedName, *, redact: bool, deadline: float | None
+    ) -> Reproduction:
         from ganger.history.gaps import asking_about_moment, damage_notes
         from ganger.reproduce.redacting import open_redacted
         from ganger.reproduce.reproduce import reproduce, require_pod_or_group
@@ -124,7 +124,7 @@ class LocalQuestions:
             return replace(found, notes=(*found.notes, *damage_notes()))
 
     @skipping_damage()
-    def overview(self, namespace: str | None, *, at: str | None) -> "UnstartedJobs":
+    def overview(self, namespace: str | None, *, at: str | None) -> UnstartedJobs:
         """The jobs that have not started, in `namespace` or in all."""
         from ganger.why.waiting.overview import unstarted_jobs_overview
 
@@ -139,7 +139,7 @@ class LocalQuestions:
         return [each.job.namespace for each in jobs.items]
 
     @skipping_damage()
-    def queue(self, *, at: str | None, wide: bool) -> "QueueListing":
+    def queue(self, *, at: str | None, wide: bool) -> QueueListing:
         from ganger.queue.listing import queue_listing_of
 
         cluster = self.cluster
@@ -149,7 +149,7 @@ class LocalQuestions:
         return queue_listing_of(cluster, cluster.state_at(moment.position), moment.now, wide=wide)
 
     @skipping_damage()
-    def quota(self, *, at: str | None, queue: str | None) -> "QuotaListing":
+    def quota(self, *, at: str | None, queue: str | None) -> QuotaListing:
         """Return the tree of quota queues, or only the part related to `queue`."""
         from ganger.quota.tree import build_quota_listing, filter_listing
 
@@ -161,7 +161,7 @@ class LocalQuestions:
         return filter_listing(found, queue=queue)
 
     @skipping_damage()
-    def report(self, period: PeriodQuery, *, by: "GroupBy", namespace: str | None) -> "Report":
+    def report(self, period: PeriodQuery, *, by: GroupBy, namespace: str | None) -> Report:
         from ganger.report.projection import build_projection
         from ganger.report.report import build_report
 
@@ -178,7 +178,7 @@ class LocalQuestions:
     @skipping_damage()
     def changes(
         self, period: PeriodQuery, *, position: int | None, with_harmless: bool, deadline: float | None
-    ) -> "Changes":
+    ) -> Changes:
         """Return the operations of a period, or the operation at `position`. Shows progress on a terminal."""
         from ganger.changes.listing import list_changes
         from ganger.history.times.moments import as_start_of_period
@@ -197,28 +197,26 @@ class LocalQuestions:
             )
 
     @skipping_damage()
-    def history(self, target: NameQuery, question: "HistoryQuestion") -> "EntryPage":
+    def history(self, target: NameQuery, question: HistoryQuestion) -> EntryPage:
         from ganger.questions.history_question import read_entry_page
 
         return read_entry_page(self.cluster, *self._resolve_history(target, question))
 
     @skipping_damage()
-    def events(self, target: NameQuery, question: "HistoryQuestion") -> "LogPage":
+    def events(self, target: NameQuery, question: HistoryQuestion) -> LogPage:
         from ganger.history.log_pages import log_page_of
         from ganger.questions.history_question import read_event_page
 
         return log_page_of(read_event_page(self.cluster, *self._resolve_history(target, question)).items)
 
     @skipping_damage()
-    def story(self, target: NameQuery, question: "HistoryQuestion") -> "tuple[Ref, StoryPage]":
+    def story(self, target: NameQuery, question: HistoryQuestion) -> tuple[Ref, StoryPage]:
         from ganger.questions.history_question import read_story_page
 
         ref, question = self._resolve_history(target, question)
         return ref, read_story_page(self.cluster, ref, question)
 
-    def _resolve_history(
-        self, target: NameQuery, question: "HistoryQuestion"
-    ) -> "tuple[Ref, HistoryQuestion]":
+    def _resolve_history(self, target: NameQuery, question: HistoryQuestion) -> tuple[Ref, HistoryQuestion]:
         """Resolve the name, and the times that are in this machine's zone, as a client does for a server."""
         since = resolve_local_time(self.cluster, question.since, "--since")
         until = resolve_local_time(self.cluster, question.until, "--until/--at")
@@ -230,13 +228,13 @@ class LocalQuestions:
     def rejections(
         self,
         target: NameQuery | None,
-        wanted: "RejectionFilter",
+        wanted: RejectionFilter,
         *,
         by: str | None,
-        paging: "Paging",
+        paging: Paging,
         explain: bool = False,
         deadline: float | None = None,
-    ) -> "RejectionPage | RejectionCounts":
+    ) -> RejectionPage | RejectionCounts:
         """Return the rejections that pass a filter, or their counts. A `target` has its own namespace."""
         from ganger.audit.rejections import find_rejections, needs_examiner
 
@@ -251,7 +249,7 @@ class LocalQuestions:
             examiner = WaitExaminer(self.cluster, deadline)
         return find_rejections(self.cluster, wanted, by=by, paging=paging, examiner=examiner)
 
-    def periods(self, wanted: "PeriodFilter") -> "PeriodPage":
+    def periods(self, wanted: PeriodFilter) -> PeriodPage:
         """Return the whole list. It has no cursor, so it goes to the end of the log, as a story does."""
         from ganger.audit.all_periods.pages import list_periods
         from ganger.audit.all_periods.shared_list import SharedPeriodList
@@ -261,7 +259,7 @@ class LocalQuestions:
         return list_periods(SharedPeriodList(self.cluster, is_complete=True), wanted).page
 
     @skipping_damage()
-    def whatif(self, asked: "WhatIfOptions") -> "WhatIf":
+    def whatif(self, asked: WhatIfOptions) -> WhatIf:
         """Simulate the changes and return their effects. Writes to the store only with `--save`."""
         from ganger.history.times.moments import parse_duration_us
         from ganger.whatif.skipped_creators import with_doubts_from_skipped

@@ -145,7 +145,7 @@ def _looks_like_saved_cluster(objects: Sequence[Any]) -> bool:
     )
 
 
-def read_job_kinds(paths: Sequence[str | PastedText]) -> "tuple[JobKind, ...]":
+def read_job_kinds(paths: Sequence[str | PastedText]) -> tuple[JobKind, ...]:
     """Read the JobKind declarations in `paths`. Raises CannotDo for a missing file, and BadRequest."""
     from ganger.interpreting.workloads.user_job_kinds import parse_job_kinds
 

@@ -51,8 +51,8 @@ def normalize_moment(text: str) -> str:
 
 
 def parse_moment_option(
-    cluster: "Cluster", text: str | None, option: str = "--at", *, may_precede: bool = False
-) -> "Moment | None":
+    cluster: Cluster, text: str | None, option: str = "--at", *, may_precede: bool = False
+) -> Moment | None:
     """Resolve an option's text to a log position and time; None if the option was not given.
 
     Raises a usage error for invalid text, and Expired for a time that the log does not cover. `may_precede`
@@ -74,7 +74,7 @@ def parse_moment_option(
         raise Expired(f"{error}; a running or saved cluster shows one point in time: {way}") from None
 
 
-def parse_time_option(cluster: "Cluster", text: str | None, option: str) -> int | None:
+def parse_time_option(cluster: Cluster, text: str | None, option: str) -> int | None:
     """Like `parse_moment_option`, but return only the time in microseconds, even outside the log."""
     from ganger.history.times import moments
 
@@ -83,7 +83,7 @@ def parse_time_option(cluster: "Cluster", text: str | None, option: str) -> int 
         return None if text is None else moments.parse_time_us(cluster, text)
 
 
-def resolve_local_time(cluster: "Cluster", text: str | None, option: str) -> str | None:
+def resolve_local_time(cluster: Cluster, text: str | None, option: str) -> str | None:
     """Convert a time such as `10:15` to RFC 3339 by the cluster's clock, and echo it. Other text stays."""
     if text is None or not is_day_or_clock_time(text):
         return text

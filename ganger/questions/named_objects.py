@@ -72,13 +72,13 @@ class ResolvedName(msgspec.Struct, frozen=True):
 
 
 def resolve_name(
-    cluster: "Cluster", target: NameQuery, purpose: Purpose, at: "Moment | None" = None
+    cluster: Cluster, target: NameQuery, purpose: Purpose, at: Moment | None = None
 ) -> ResolvedName:
     """Return what the user has named, now or as of `at`, and print its notes. Raises NotFound, WrongUse."""
     from ganger.history.gaps import add_gaps_to_not_found
     from ganger.history.times.present import present_time
 
-    def load_state() -> "State":
+    def load_state() -> State:
         return cluster.state if at is None else cluster.state_at(at.position)
 
     with add_gaps_to_not_found(cluster, present_time(cluster) if at is None else at.now):
@@ -88,7 +88,7 @@ def resolve_name(
     return resolved
 
 
-def resolve_history_target(cluster: "Cluster", target: NameQuery, at: "Moment | None" = None) -> Ref:
+def resolve_history_target(cluster: Cluster, target: NameQuery, at: Moment | None = None) -> Ref:
     """Return the job or the object whose history the user has named. Raises NotFound, WrongUse."""
     return resolve_name(cluster, target, Purpose.HISTORY, at).ref
 
@@ -96,14 +96,14 @@ def resolve_history_target(cluster: "Cluster", target: NameQuery, at: "Moment | 
 class NameResolver:
     """Resolves names in one cluster, also those of deleted objects."""
 
-    def __init__(self, cluster: "Cluster", purpose: Purpose, load_state: "Callable[[], State]") -> None:
+    def __init__(self, cluster: Cluster, purpose: Purpose, load_state: Callable[[], State]) -> None:
         self._cluster = cluster
         self._purpose = purpose
         self._load_state = load_state
         self._sees: Callable[[str], bool] = always_visible
 
     @cached_property
-    def _state(self) -> "State":
+    def _state(self) -> State:
         return self._load_state()
 
     def resolve(self, target: NameQuery) -> ResolvedName:
@@ -197,7 +197,7 @@ class NameResolver:
                 return self._resolve_declaration(gang, declaration)
         return None
 
-    def _resolve_declaration(self, gang: str, declaration: "GangDeclaration") -> ResolvedName:
+    def _resolve_declaration(self, gang: str, declaration: GangDeclaration) -> ResolvedName:
         from ganger.history.lookup.named_jobs import JobFinder
 
         job = declaration.job
@@ -284,7 +284,7 @@ class NameResolver:
         return _job_with_note(name, match)
 
     def _resolve_matches(
-        self, kind_word: str | None, name: str, matches: "Sequence[FoundObject]"
+        self, kind_word: str | None, name: str, matches: Sequence[FoundObject]
     ) -> ResolvedName:
         """Return the first match. A history is that of its whole job, if that job was named."""
         if self._purpose is Purpose.HISTORY and matches[0].asked:
@@ -295,7 +295,7 @@ class NameResolver:
                 return _job_with_note(name, job)
         return self._first_match(name, matches)
 
-    def _first_match(self, name: str, matches: "Sequence[FoundObject]") -> ResolvedName:
+    def _first_match(self, name: str, matches: Sequence[FoundObject]) -> ResolvedName:
         first = matches[0]
         subject_and_verb = (f"{first.asked} created") if first.asked else f"{name} is"
         notes = [f"{subject_and_verb} {first.kind.singular}/{first.key}{_and_others(matches, 'object')}"]
@@ -335,7 +335,7 @@ def is_well_known_kind(word: str) -> bool:
     return bool(find_stored_kind(word) or is_workload_kind(word) or find_recorded_kind(word))
 
 
-def require_objects_exist(cluster: "Cluster", targets: Iterable[NamedObject]) -> list[tuple[Kind, str]]:
+def require_objects_exist(cluster: Cluster, targets: Iterable[NamedObject]) -> list[tuple[Kind, str]]:
     """Return each target's kind and key. Raises NotFound, with a hint if it is in another namespace."""
     from ganger.history.lookup.find import not_found_with_hint
 

@@ -169,7 +169,7 @@ def _temporary_cluster(clock: VirtualClock, *, in_memory: bool = False) -> Itera
             print_note(each)
 
 
-def _temporary_store(opened: ExitStack) -> "Store":
+def _temporary_store(opened: ExitStack) -> Store:
     """Create an empty store, which is deleted when the ExitStack `opened` closes."""
     from ganger.store.engine import open_store  # SQLAlchemy, which most questions about a list do not need
 

@@ -148,7 +148,7 @@ def _print_cluster_notes(cluster: Cluster) -> None:
 
 
 @contextmanager
-def create_cluster_atomically(settings: Settings, clock: "Clock") -> "Iterator[Cluster]":
+def create_cluster_atomically(settings: Settings, clock: Clock) -> Iterator[Cluster]:
     """Yield a new cluster in a temporary store. If nothing fails, copy it to the store in one transaction."""
     from tempfile import TemporaryDirectory, TemporaryFile
 

@@ -46,7 +46,7 @@ class RequestedChanges:
 
     def with_server_dry_run(
         self, settings: Settings, paths: Sequence[str | PastedText], *, recursive: bool = False
-    ) -> "RequestedChanges":
+    ) -> RequestedChanges:
         """Return a copy with the manifests after a server-side dry run. Raises CannotDo on rejection."""
         from ganger.sources.api_server.client import ApiClient
         from ganger.sources.api_server.dry_run import DryRunAnswer, DryRunSender
@@ -78,7 +78,7 @@ class RequestedChanges:
         pods = PodDryRun(sender.send_pod, [each.ref for each in answers])
         return replace(self, apply=manifests, dry_run=dry_run, pod_dry_run=pods)
 
-    def with_resolved_deletions(self, resolve: Callable[[NameQuery], ResolvedName]) -> "RequestedChanges":
+    def with_resolved_deletions(self, resolve: Callable[[NameQuery], ResolvedName]) -> RequestedChanges:
         """Return a copy in which each NAMESPACE/NAME to delete has its kind. Raises NotFound."""
         return replace(self, delete=[_resolve_deletion(each, resolve) for each in self.delete])
 
@@ -182,7 +182,7 @@ def parse_node_changes(
     if len(numbers) != len(like):
         raise CannotDo("give --add-nodes N and --like NODE together, once for each kind of node")
     like, cordon, drain = ([name.removeprefix("node/") for name in names] for names in (like, cordon, drain))
-    changes = NodeChanges(list(map(NodeCopies, numbers, like)), cordon, drain)
+    changes = NodeChanges(list(map(NodeCopies, numbers, like, strict=False)), cordon, drain)
     changes.validate_new_node_count()
     return changes
 

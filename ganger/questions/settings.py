@@ -43,7 +43,7 @@ class Settings:
     store: str
     cluster: str
     observed: ObservedCluster | None = None
-    declarations: "tuple[JobKind, ...] | None" = None
+    declarations: tuple[JobKind, ...] | None = None
     """The kinds of job that `--kinds` declares; None if it is not given."""
     kind_files: tuple[str, ...] = ()
 

@@ -5,7 +5,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from threading import Lock
-from typing import TYPE_CHECKING, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from ganger.questions.notes import collect_notes
 from ganger.questions.settings import Settings
@@ -13,7 +13,6 @@ from ganger.questions.settings import Settings
 if TYPE_CHECKING:
     from ganger.worker.cluster import Cluster
 
-Backend = TypeVar("Backend")
 
 LIST_CACHE_TTL_S: Final = 10
 """Seconds for which a running cluster's list is reused, since questions often come in a row."""
@@ -21,7 +20,7 @@ LIST_CACHE_TTL_S: Final = 10
 
 def open_source(
     settings: Settings, *, writable: bool = False, for_the_past: bool = False
-) -> AbstractContextManager["Cluster"]:
+) -> AbstractContextManager[Cluster]:
     """Open the cluster given by `-f` or `--context`, else the stored one, read-only unless `writable`.
 
     Raises StoreMissing, and CannotDo if the stored cluster has no events.
@@ -35,7 +34,7 @@ def open_source(
     return open_stored_cluster(settings, writable=writable, for_the_past=for_the_past)
 
 
-class CachedSource(Generic[Backend]):
+class CachedSource[Backend]:
     """A data source (store, server, files or live cluster) that stays open between queries.
 
     `open` or the first query opens it, and raises like `open_backend`. `notes` has the messages on

@@ -1,7 +1,7 @@
 """The messages from the threads that read an API server to the thread that writes the log."""
 
 from collections.abc import Sequence
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 import msgspec
 
@@ -18,12 +18,12 @@ class Scope(NamedTuple):
     namespace: str | None = None
 
     @classmethod
-    def of(cls, collection: Collection) -> "Scope":
+    def of(cls, collection: Collection) -> Scope:
         """Return the watch scope of `collection`, ignoring its API version."""
         return cls(collection.kind.resource, collection.kind.name, collection.namespace)
 
     @classmethod
-    def from_name(cls, name: str) -> "Scope":
+    def from_name(cls, name: str) -> Scope:
         resource, kind, namespace = name.split("/")
         return cls(resource, kind, namespace or None)
 
@@ -86,4 +86,4 @@ class WatchBroke(NamedTuple):
     problem: str = ""
 
 
-Arrival: TypeAlias = Changed | ListBegan | ListPart | ListEnded | WatchBegan | WatchBroke
+Arrival = Changed | ListBegan | ListPart | ListEnded | WatchBegan | WatchBroke

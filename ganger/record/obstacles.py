@@ -4,11 +4,11 @@ A gate before a turn is no bool: it returns an Obstacle or None. The loop passes
 stopped to its `RecorderProgress`. The output, the metrics and `/readyz` all read it from there.
 """
 
-from typing import Literal, NamedTuple, TypeAlias
+from typing import Literal, NamedTuple
 
 from ganger.store.errors import ClockWrong, StoreError
 
-ObstacleReason: TypeAlias = Literal["starting", "store", "clock", "cluster", "name", "binding", "hung"]
+ObstacleReason = Literal["starting", "store", "clock", "cluster", "name", "binding", "hung"]
 """The values of a metric's label. docs/reference/metrics.md explains each."""
 
 

@@ -97,7 +97,7 @@ class RecorderStats:
         """Return a kind's lag at the monotonic time `steady_s`, including time since the last update."""
         return kind.behind_s + steady_s - self.counted_at
 
-    def format_status_line(self, before: "RecorderStats", seconds: float, steady_s: float) -> str:
+    def format_status_line(self, before: RecorderStats, seconds: float, steady_s: float) -> str:
         """Format a one-line status. Rates compare with the stats `before`, taken `seconds` earlier."""
         if self.stands_by:
             return "waiting for the lease"

@@ -8,7 +8,7 @@ first event of the next batch comes, the State is that after the whole batch.
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from itertools import chain, groupby, takewhile
-from typing import Final, Literal, TypeAlias
+from typing import Final, Literal
 
 import msgspec
 
@@ -29,7 +29,7 @@ from ganger.replay.replay import NextEvent, Replay
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
 
-Comparison: TypeAlias = Literal["same", "skipped", "differs"]
+Comparison = Literal["same", "skipped", "differs"]
 
 MODEL_NOTE: Final = (
     "Another scheduler runs this cluster. The effects shown are on ganger's model of its queue."

@@ -99,7 +99,7 @@ class CacheFold:
                 return cluster.resume_after(damage, partial(JobTracker, cluster), begins)
 
     @classmethod
-    def resume(cls, cluster: Cluster) -> "CacheFold":
+    def resume(cls, cluster: Cluster) -> CacheFold:
         """Return the fold at the stored checkpoint, or at the log's start if there is no usable one."""
         cache = report_cache_of(cluster.log)
         try:

@@ -194,7 +194,7 @@ class JobSums:
             for namespace in stored.changes:
                 self._add_changes(namespace, stored.changes_in(namespace))
 
-    def copy_sums_of(self, past: "JobSums") -> None:
+    def copy_sums_of(self, past: JobSums) -> None:
         """Begin with the sums of jobs that count only at the first times, which are those of `past`."""
         later = [0] * (len(self._times) - len(past._times))
         self._changes.clear()

@@ -6,7 +6,6 @@ a maximum flow. Jobs with equal needs are one source, and nodes that the same jo
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from typing import TypeAlias
 
 from ganger.interpreting.gpus.cards import GpuNeed, Gpus
 from ganger.report.rows import CapacityStep, GpuPeriod, JobRow, NodeHealth, capacity_steps_with_periods
@@ -97,8 +96,8 @@ def _add_and_drop_if_zero(amounts: dict[int, int], key: int, amount: int) -> Non
         amounts.pop(key, None)
 
 
-_JobNeeds: TypeAlias = tuple[GpuNeed, ...]
-_Sinks: TypeAlias = tuple[tuple[str, Gpus, int], ...]
+_JobNeeds = tuple[GpuNeed, ...]
+_Sinks = tuple[tuple[str, Gpus, int], ...]
 """A node's resources ("" for all its GPUs), each with its GPUs and the number of its sink."""
 
 

@@ -204,7 +204,7 @@ class _JobGroupTotals:
         self.without_past = 0
 
     @classmethod
-    def total_of(cls, groups: Collection["_JobGroupTotals"]) -> "_JobGroupTotals":
+    def total_of(cls, groups: Collection[_JobGroupTotals]) -> _JobGroupTotals:
         total = cls()
         for field in cls.__slots__:
             setattr(total, field, reduce(iadd, map(attrgetter(field), groups), getattr(total, field)))

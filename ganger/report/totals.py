@@ -2,7 +2,7 @@
 
 import math
 from collections.abc import Sequence
-from typing import Final, TypeAlias
+from typing import Any, Final
 
 import msgspec
 from msgspec import UNSET, UnsetType
@@ -13,7 +13,7 @@ from ganger.domain.errors import BadRequest
 from ganger.interpreting.findings.stops import StopCause
 from ganger.interpreting.gpus.cards import CARD, Gpus
 
-GroupBy: TypeAlias = str
+GroupBy = str
 """One of GROUPINGS, or `label=KEY`."""
 GROUPINGS: Final = ("namespace", "queue", "size", "model", "job")
 BY_LABEL: Final = "label="
@@ -215,7 +215,8 @@ def _flat_row(group: ReportGroup) -> dict[str, str | float | None]:
     counts = group.name, group.jobs, group.not_started, group.preemptions, group.gpu_hours
     values = *counts, *astuple(group.wait_seconds), *astuple(group.wait_hours)
     more = {name: _column_value(group, name) for names in _MORE_COLUMNS.values() for name in names}
-    row = dict(zip(GROUP_COLUMNS, values, strict=True)) | {k: v for k, v in more.items() if v is not UNSET}
+    row: dict[str, Any] = dict(zip(GROUP_COLUMNS, values, strict=True))
+    row |= {name: value for name, value in more.items() if value is not UNSET}
     for name in _STOP_COLUMNS:
         cause = CAUSE_COLUMNS.get(name)
         row[name] = getattr(group, name) if cause is None else group.stops_by_cause.get(cause, 0)

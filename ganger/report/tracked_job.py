@@ -80,13 +80,13 @@ class JobGpuHistory(msgspec.Struct, array_like=True, gc=False):
         self.lost = [each for each in self.lost if each.lasts_beyond(ended_by)]
         self.waiting = [each for each in self.waiting if each.lasts_beyond(ended_by)]
 
-    def merge_from(self, other: "JobGpuHistory") -> None:
+    def merge_from(self, other: JobGpuHistory) -> None:
         self.preempted += other.preempted
         self.allocated += other.allocated
         self.lost += other.lost
         self.unknown = tuple(sorted({*self.unknown, *other.unknown}))
 
-    def copy(self) -> "JobGpuHistory":
+    def copy(self) -> JobGpuHistory:
         periods = [*self.allocated], [*self.lost], [*self.waiting]
         return JobGpuHistory([*self.preempted], *periods, self.unknown, self.wants, self.wants_since)
 
@@ -404,7 +404,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             )
         self.counts.undated = False
 
-    def mutable_copy(self) -> "TrackedJob":
+    def mutable_copy(self) -> TrackedJob:
         """A copy that `recompute_stage_and_demand` and `build_row` may change."""
         other = copy(self)
         other.life, other.accounts = copy(self.life), self.accounts.copy()

@@ -127,7 +127,7 @@ class JobTracker:
                 job.recompute_stage_and_demand(self.follower.seen.at)
         return list(map(self._build_row, copies))
 
-    def take_over_from(self, earlier: "JobTracker") -> None:
+    def take_over_from(self, earlier: JobTracker) -> None:
         """Continue the rows of a tracker that damage has stopped. This tracker must be new.
 
         Afterwards it must not be saved as a checkpoint, which would lack these rows.

@@ -41,7 +41,7 @@ def open_dump(dump: Mapping[str, Any], asked_kind: str) -> Iterator[tuple[Cluste
     """Yield the cluster of a dump, and the subjects of the objects that were not understood."""
     with TemporaryDirectory(prefix="ganger-") as folder, ExitStack() as opened:
 
-        def new_store() -> "Store":
+        def new_store() -> Store:
             from ganger.store.engine import open_store
 
             return opened.enter_context(closing(open_store(f"{folder}/dump.db", create=True, durable=False)))

@@ -1,9 +1,9 @@
 """The fields that a reproduction may lose. A field goes from all objects of a kind at once."""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
-FieldPath: TypeAlias = tuple[str, ...]
+FieldPath = tuple[str, ...]
 """A kind, and then keys. An entry of a list is named by its `type` or `name`, or else by an empty string."""
 
 _ALWAYS_KEPT: Final = frozenset(

@@ -1,7 +1,7 @@
 """Turns the stored Events and the verdicts of a log back into Kubernetes Events and conditions."""
 
 from collections.abc import Iterator, Mapping
-from typing import Any, TypeAlias
+from typing import Any
 
 from ganger.domain.events.observed_events import VerdictObserved
 from ganger.domain.events.upcasters import EVENT_READER
@@ -13,7 +13,7 @@ from ganger.interpreting.workloads.reporters.kai import EVICTION_ANNOTATIONS
 from ganger.interpreting.workloads.trimming.verdicts import ADMITTED, EVENT, SCHEDULED
 from ganger.worker.cluster import Cluster
 
-Verdicts: TypeAlias = Mapping[str, VerdictObserved]
+type Verdicts = Mapping[str, VerdictObserved]
 """The newest verdicts on one Pod or group, by the type of their condition."""
 
 

@@ -46,7 +46,7 @@ class Rerun(NamedTuple):
     def is_rejected(self) -> bool:
         return self.outcome not in ("", "scheduled")
 
-    def is_as_good_as(self, other: "Rerun") -> bool:
+    def is_as_good_as(self, other: Rerun) -> bool:
         keeps_rejection = not other.is_rejected or self.outcome in (other.outcome, "unschedulable")
         return keeps_rejection and self.faults <= other.faults
 

@@ -1,7 +1,5 @@
 """The interface of the actuators, which carry out logged decisions, and their last checks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, Protocol

@@ -227,7 +227,7 @@ class RequestPool:
             body = read_body(response)
         try:
             return ServerAnswer(response.status, msgspec.json.decode(body, type=dict[str, Any]))
-        except (msgspec.DecodeError, UnicodeDecodeError):
+        except msgspec.DecodeError, UnicodeDecodeError:
             return ServerAnswer(response.status, {"message": body[:200].decode(errors="replace")})
 
 

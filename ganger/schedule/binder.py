@@ -13,7 +13,7 @@ time-out, after which etcd may still store the binding. Source: kube-apiserver, 
 
 from collections.abc import Callable, Iterator, Sequence
 from http import HTTPStatus
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from ganger.domain.events import BindingFailed, NodeRefused, Payload, PodAssumed
 from ganger.domain.kube.messages import binding_refused_text
@@ -36,7 +36,7 @@ POSITION_ANNOTATION: Final = "ganger.dev/log-position"
 
 _GIVE_UP: Final = "give up"
 
-Prepare: TypeAlias = Callable[[TurnContext, Pod], Readiness]
+type Prepare = Callable[[TurnContext, Pod], Readiness]
 
 
 class Binder:
@@ -65,7 +65,7 @@ class Binder:
                 member.requests.cancel_if_unsent()
         self._barriers = []
 
-    def _barriers_for_newly_assumed_pods(self, turn_context: TurnContext) -> list["_GangBarrier"]:
+    def _barriers_for_newly_assumed_pods(self, turn_context: TurnContext) -> list[_GangBarrier]:
         """Group newly assumed Pods by decision, with one barrier per group so that they bind together."""
         state = turn_context.cluster.state
         known = {member.requests.key for barrier in self._barriers for member in barrier.members}

@@ -10,7 +10,7 @@ import math
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import islice
-from typing import Final, TypeAlias
+from typing import Final
 
 from ganger.domain import events as ev
 from ganger.domain.kube.messages import (
@@ -76,7 +76,7 @@ EXPLAINING_S: Final = 0.02
 CAUSE_TIMEOUT_US: Final = 60 * SECOND
 """An Event that has waited so long for a search is written without its cause."""
 
-CauseFinder: TypeAlias = Callable[[Cluster, str, int], str]
+type CauseFinder = Callable[[Cluster, str, int], str]
 """Returns why an entity waits, by name and time in microseconds, for its namespace; empty if unknown."""
 
 log = logging.getLogger("ganger.recorder")

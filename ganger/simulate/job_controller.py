@@ -7,7 +7,6 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import count
-from typing import Generic, TypeVar
 
 from ganger.domain import events as ev
 from ganger.domain.state.state import State
@@ -37,10 +36,7 @@ def ascending_uids() -> Iterator[str]:
     return (f"00000000-0000-4000-8000-{number:012x}" for number in count())
 
 
-JobT = TypeVar("JobT", bound=SimulatedJob)
-
-
-class JobController(ABC, Generic[JobT]):
+class JobController[JobT: SimulatedJob](ABC):
     """Runs simulated jobs in virtual time, beginning with the empty cluster of `worker`.
 
     A subclass makes the Pods, and enters them in `_job_of`.

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import count
 from pathlib import Path
-from typing import Any, NotRequired, TypeAlias, TypedDict
+from typing import Any, NotRequired, TypedDict
 
 import msgspec
 
@@ -372,7 +372,7 @@ _STEPS: dict[str, Callable[[_ScenarioRun, Any], list[str]]] = {
     "expect": _ScenarioRun.step_expect,
 }
 
-Manifests: TypeAlias = list[dict[str, Any]]
+Manifests = list[dict[str, Any]]
 
 
 class _Refusal(TypedDict):
@@ -446,7 +446,7 @@ def _validate_expectation(key: str, value: object) -> None:
         raise ValueError(f"{key}: {error}") from error
 
 
-_Expectation: TypeAlias = Callable[[_ScenarioRun, Any], Iterable[str]]
+type _Expectation = Callable[[_ScenarioRun, Any], Iterable[str]]
 
 
 def _make_per_item_expectation(check: Callable[[_ScenarioRun, str, Any], Iterable[str]]) -> _Expectation:

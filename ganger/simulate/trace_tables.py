@@ -11,14 +11,14 @@ from fractions import Fraction
 from itertools import chain, islice
 from math import ceil
 from pathlib import Path
-from typing import Final, TypeAlias
+from typing import Final
 
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.times import SECOND, parse_duration_nanos
 from ganger.store.errors import BadArchive
 from ganger.store.files.compression import MAX_FILE_BYTES, open_archive, read_lines
 
-Seconds: TypeAlias = int | Fraction
+Seconds = int | Fraction
 
 _MAX_NUMBER: Final = 10**10
 _MAX_LINE_BYTES: Final = 1 << 20
@@ -54,7 +54,7 @@ class BadTrace(GangerError):
 class TraceRow:
     """A row of a trace table, with field parsers that return None for an empty or missing field."""
 
-    def __init__(self, table: "TraceTable", line: int, fields: Mapping[str, str]) -> None:
+    def __init__(self, table: TraceTable, line: int, fields: Mapping[str, str]) -> None:
         self._table, self.line = table, line
         # An accent can be a part of its letter or a character of its own, and both spell the same name.
         self.fields = {column: unicodedata.normalize("NFC", text) for column, text in fields.items()}

@@ -118,7 +118,7 @@ def describe_trace_format(path: Path) -> str | None:
         if not of_jobs.is_file():  # a pipe can be read only once
             return None
         table = TraceTable(of_jobs, _HEADER_COLUMNS)
-    except (BadTrace, OSError):
+    except BadTrace, OSError:
         return None
     if _has_jobs_csv_columns(table):
         return "a table of jobs"

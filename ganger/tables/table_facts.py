@@ -47,7 +47,7 @@ def table_needs_cluster_state(kind: Kind) -> bool:
 
 
 def collect_computed_column_values(
-    cluster: "Cluster", state: "State", kind: Kind, keys: Collection[str], now: int
+    cluster: Cluster, state: State, kind: Kind, keys: Collection[str], now: int
 ) -> TableFacts:
     """Return the node usage or group status that the table rows of the objects in `keys` need."""
     if kind is NODE:
@@ -59,7 +59,7 @@ def collect_computed_column_values(
     return TableFacts(now)
 
 
-def pod_group_row_values(quorum: "Quorum | None", verdict: str, lane: str | None) -> GroupRowValues:
+def pod_group_row_values(quorum: Quorum | None, verdict: str, lane: str | None) -> GroupRowValues:
     return GroupRowValues(
         created=0 if quorum is None else quorum.created,
         bound=0 if quorum is None else quorum.scheduled - (quorum.assumed or 0),
@@ -69,7 +69,7 @@ def pod_group_row_values(quorum: "Quorum | None", verdict: str, lane: str | None
     )
 
 
-def _extended_resource_names(state: "State") -> list[str]:
+def _extended_resource_names(state: State) -> list[str]:
     names = state.nodes.names()
     return sorted(
         {resource for name in names for resource in state.nodes.facts(name).allocatable if "/" in resource}
@@ -77,7 +77,7 @@ def _extended_resource_names(state: "State") -> list[str]:
 
 
 def _group_row_values_by_key(
-    cluster: "Cluster", state: "State", kind: Kind, keys: Collection[str], now: int
+    cluster: Cluster, state: State, kind: Kind, keys: Collection[str], now: int
 ) -> dict[str, GroupRowValues]:
     from ganger.domain.queue.queue import Lane
     from ganger.explaining.question import (
@@ -117,7 +117,7 @@ def _group_row_values_by_key(
     return facts
 
 
-def _status_below_minimum(state: "State", group: "Group", ended: Counter[str | None]) -> str | None:
+def _status_below_minimum(state: State, group: Group, ended: Counter[str | None]) -> str | None:
     """Return the status of a gang that has no pending Pod; None if it has its minimum."""
     from ganger.interpreting.describing.figures.verdicts import VerdictKind
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator, Mapping, Sequence, ValuesView
 from datetime import timedelta
 from math import inf
-from typing import Any, TypeAlias, cast
+from typing import Any, cast
 
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import kind_named
@@ -12,7 +12,7 @@ from ganger.interpreting.admission.given_objects import ManifestOrModel, ObjectM
 from ganger.questions.errors import CannotDo
 from ganger.questions.settings import DEFAULT_NAMESPACE
 
-Manifests: TypeAlias = "ManifestOrModel | Iterable[Manifests]"
+type Manifests = ManifestOrModel | Iterable[Manifests]
 """One object, or a list of objects that may contain further lists."""
 
 

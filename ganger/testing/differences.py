@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping
 from enum import Enum
 from functools import cache
 from itertools import zip_longest
-from typing import Any, Final, Literal, NamedTuple, TypeAlias
+from typing import Any, Final, Literal, NamedTuple
 
 import msgspec
 import numpy as np
@@ -18,7 +18,7 @@ _MAX_VALUE_WIDTH: Final = 300
 _KEY_ORDER: Final = "(the order of its keys)"
 MISSING: Final = "(missing)"
 
-Check: TypeAlias = Literal["fold", "fork", "replay", "snapshot", "rules", "policy", "processes", "plugin"]
+Check = Literal["fold", "fork", "replay", "snapshot", "rules", "policy", "processes", "plugin"]
 
 
 class Unequal(NamedTuple):

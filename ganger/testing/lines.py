@@ -2,7 +2,6 @@
 
 import os
 from collections.abc import Collection, Iterator, Sequence
-from typing import TypeAlias
 
 import msgspec
 
@@ -23,9 +22,7 @@ from ganger.testing.memory_cluster import MemoryCluster
 from ganger.testing.memory_log import draft_of
 from ganger.worker.cluster import Cluster
 
-Log: TypeAlias = (
-    MemoryCluster | Cluster | EventLog | Sequence[ev.Event] | ReplaySource | str | os.PathLike[str]
-)
+Log = MemoryCluster | Cluster | EventLog | Sequence[ev.Event] | ReplaySource | str | os.PathLike[str]
 """A cluster in memory or in a store, its log or its events, `Lines`, or an exported log or its path."""
 
 

@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from functools import partial, wraps
 from itertools import count
-from typing import Any, ClassVar, TypeVar, cast
+from typing import Any, ClassVar, cast
 
 from hypothesis import strategies as st
 from hypothesis.errors import HypothesisException
@@ -68,14 +68,13 @@ MACHINE_CHANGES: st.SearchStrategy[Action] = (
 """The changes that the running machine makes."""
 
 _VARIANTS = st.integers(0, 2**16)
-_Method = TypeVar("_Method", bound=Callable[..., None])
 
 
-def _defer_first_error(method: _Method) -> _Method:
+def _defer_first_error[Method: Callable[..., None]](method: Method) -> Method:
     """Decorate a step so that a Hypothesis run's first error is kept, and later steps are skipped."""
 
     @wraps(method)
-    def deferring_wrapper(self: "ClusterMachine", *arguments: Any, **options: Any) -> None:
+    def deferring_wrapper(self: ClusterMachine, *arguments: Any, **options: Any) -> None:
         try:
             if self._first_error is None:
                 method(self, *arguments, **options)
@@ -86,7 +85,7 @@ def _defer_first_error(method: _Method) -> _Method:
                 self._first_error = error
                 self._failed_at = self.cluster.position
 
-    return cast(_Method, deferring_wrapper)
+    return cast(Method, deferring_wrapper)
 
 
 class ClusterMachine(RuleBasedStateMachine):

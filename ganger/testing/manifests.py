@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from difflib import get_close_matches
 from functools import wraps
 from inspect import getfullargspec
-from typing import Any, ParamSpec, TypeVar
+from typing import Any
 
 from ganger.domain.state.stored_manifests import (
     FOLLOWERS,
@@ -26,19 +26,16 @@ GPU = "nvidia.com/gpu"
 _OWN_GROUP_FIELDS = (FOLLOWERS, NEEDS_NO_POD, PREFERRED_TOPOLOGY_FIELD, REFUSED_BECAUSE, TASK_MINIMUMS)
 """The fields of a group's spec that ganger reads, although Kubernetes does not have them."""
 
-_P = ParamSpec("_P")
-_T = TypeVar("_T")
 
-
-def _checks_arguments(
+def _checks_arguments[**P, T](
     spec: type[Struct] | None = None, more_fields: Sequence[str] = ()
-) -> Callable[[Callable[_P, _T]], Callable[_P, _T]]:
+) -> Callable[[Callable[P, T]], Callable[P, T]]:
     """Make a builder raise TypeError for a keyword that is neither its argument nor a field of `spec`.
 
     A cluster only warns of an unknown field, so a test with a misspelt request would test something else.
     """
 
-    def decorate(build: Callable[_P, _T]) -> Callable[_P, _T]:
+    def decorate(build: Callable[P, T]) -> Callable[P, T]:
         signature = getfullargspec(build)
         described = [*signature.args, *signature.kwonlyargs]
         known = {*described, *more_fields}
@@ -47,7 +44,7 @@ def _checks_arguments(
             described.append(f"the fields of a {spec.__name__}")
 
         @wraps(build)
-        def checked(*arguments: _P.args, **keywords: _P.kwargs) -> _T:
+        def checked(*arguments: P.args, **keywords: P.kwargs) -> T:
             __tracebackhide__ = True
             for name in keywords:
                 if name not in known:

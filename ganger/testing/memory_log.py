@@ -118,7 +118,7 @@ class MemoryLog(ClusterQuestions):
         at: When | None = None,
         level: int = 1,
         deadline: float | None = None,
-    ) -> "Explanation":
+    ) -> Explanation:
         """Answer as `ClusterQuestions.why`. `subject` is the released name of its argument `name`."""
         names = [each for each in (subject, name) if each is not None]
         if len(names) != 1:

@@ -20,7 +20,7 @@ class OwnPlugin(NamedTuple):
     folder: str
 
     @classmethod
-    def of(cls, plugin: type) -> "OwnPlugin":
+    def of(cls, plugin: type) -> OwnPlugin:
         module = sys.modules.get(plugin.__module__)
         if not (file := getattr(module, "__file__", None)):
             return cls(f"{plugin.__module__}:{plugin.__qualname__}", "")

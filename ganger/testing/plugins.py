@@ -7,7 +7,7 @@ import sys
 from collections.abc import Iterator, Sequence
 from contextlib import redirect_stdout
 from pkgutil import resolve_name
-from typing import Any, TypeAlias
+from typing import Any
 
 import msgspec
 from msgspec.structs import replace
@@ -29,8 +29,8 @@ from ganger.testing.memory_log import event_for_manifest
 from ganger.testing.own_plugins import OwnPlugin
 from ganger.worker.clocks import VIRTUAL_START_US
 
-Plugin: TypeAlias = type[NodeFilter | NodeScore]
-PluginAnswer: TypeAlias = dict[str, Any]
+Plugin = type[NodeFilter | NodeScore]
+PluginAnswer = dict[str, Any]
 """A plugin's results for one Pod: `rules_out`, `refused` and `rate` by node, and what it would `explain`."""
 
 

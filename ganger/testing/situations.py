@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from itertools import pairwise
 from random import Random
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from ganger.domain.state.gpu.policy_state import HeldNodes
 from ganger.testing.actions import Action, Apply, ChangeField, ConfigureScheduler, Delete, Wait
@@ -68,7 +68,7 @@ class Overtake:
     is_harmless: bool = False
 
 
-SituationStep: TypeAlias = Action | Wait | Work | Decide | Restart | Overtake
+SituationStep = Action | Wait | Work | Decide | Restart | Overtake
 
 _WORK_PAST_BACKOFF: Final = Work(75)
 """Longer than any backoff of three Pods under the generated configurations."""

@@ -8,7 +8,6 @@ decisions and actions of nodes in between, and `logs()` are their events.
 from collections.abc import Sequence
 from itertools import chain
 from random import Random
-from typing import TypeVar
 
 from hypothesis import strategies as st
 
@@ -27,8 +26,6 @@ from ganger.testing.actions import (
 from ganger.testing.manifests import Manifest, budget, composite, group, key_of, node, pod, priority_class
 from ganger.testing.memory_cluster import MemoryCluster
 from ganger.testing.profiles import configurations
-
-T = TypeVar("T")
 
 NODES = ("n0", "n1", "n2", "n3")
 GROUPS = ("g0", "g1", "g2")
@@ -191,7 +188,7 @@ SOME_BUDGETS = [_random_disruption_budget(Random(seed)) for seed in range(20)]
 SOME_CONTESTS = [_random_scoring_scenario(Random(seed)) for seed in range(60)]
 
 
-def _sampled_by_index(values: Sequence[T]) -> st.SearchStrategy[T]:
+def _sampled_by_index[T](values: Sequence[T]) -> st.SearchStrategy[T]:
     """Like `st.sampled_from`, but with a short repr that does not list the values."""
     return st.integers(0, len(values) - 1).map(lambda index: values[index])
 

@@ -7,7 +7,7 @@ Nothing is written, nothing is bound, and no Pod ends that has not ended there.
 from bisect import bisect_left
 from collections.abc import Callable, Iterator, Mapping
 from functools import cached_property
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -36,7 +36,7 @@ _RECENT_EVENTS: Final = 20
 _READ_AHEAD_SIZE: Final = 200
 
 
-Admission: TypeAlias = Callable[[State], tuple[Trial, Entity | None]]
+Admission = Callable[[State], tuple[Trial, Entity | None]]
 """Returns a copy of a State on which a queue has admitted a job, and the entity with which it waits there."""
 
 

@@ -46,7 +46,7 @@ if TYPE_CHECKING:
 _DECLARED: Final = {kind.name: kind for kind in READ_KINDS}
 
 
-def apply_edit(batch: "Batch", edit: Edit, *, at_once: bool = False) -> list[Edit]:
+def apply_edit(batch: Batch, edit: Edit, *, at_once: bool = False) -> list[Edit]:
     """Apply an edit to the batch like a user's API request. Raises Refused if admission rejects it.
 
     Returns equivalent edits that have finished manifests instead of rewrite callbacks. With `at_once`,
@@ -100,14 +100,14 @@ def _as_created_again(stored: Mapping[str, Any]) -> Manifest:
     return manifest
 
 
-def _require_stored(batch: "Batch", kind: str, key: str) -> Manifest:
+def _require_stored(batch: Batch, kind: str, key: str) -> Manifest:
     stored = batch.get(kind, key)
     if stored is None:
         raise not_found_error(kind_named(kind), key.rpartition("/")[2])
     return dict(stored)
 
 
-def _rewrite_and_apply(batch: "Batch", manifest: Manifest, rewrite: Rewrite) -> PutObject:
+def _rewrite_and_apply(batch: Batch, manifest: Manifest, rewrite: Rewrite) -> PutObject:
     rewrite(manifest)
     batch.apply(manifest, namespace=None)
     return PutObject(manifest)

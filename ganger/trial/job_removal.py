@@ -130,7 +130,7 @@ def source_objects_of(state: State, root: Group) -> Iterator[tuple[str, ReadObje
             yield kind, stored
 
 
-def collect_garbage(state: State, batch: "Batch", applied: Iterable[ev.Payload]) -> None:
+def collect_garbage(state: State, batch: Batch, applied: Iterable[ev.Payload]) -> None:
     """Delete the claims whose owners the `applied` events have deleted, and release their shared claims."""
     if not (state.devices.claims or state.volumes.claims):
         return
@@ -142,7 +142,7 @@ def collect_garbage(state: State, batch: "Batch", applied: Iterable[ev.Payload])
                 batch.remove(PERSISTENT_VOLUME_CLAIM, key)
 
 
-def _release_device_claims(state: State, batch: "Batch", deleted: Collection[str]) -> None:
+def _release_device_claims(state: State, batch: Batch, deleted: Collection[str]) -> None:
     from ganger.worker.controllers.claim_release import with_consumers
     from ganger.worker.controllers.controller import existing_manifest
 

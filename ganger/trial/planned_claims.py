@@ -66,7 +66,7 @@ class PlannedClaims:
         own = (entry for entry in parse_claim_entries(spec) if entry not in of_group)
         self._devices = _specs_from_templates(objects, namespace, own)
 
-    def _plan_volume(self, trial: Trial, objects: "Batch", name: str, spec: Mapping[str, Any]) -> None:
+    def _plan_volume(self, trial: Trial, objects: Batch, name: str, spec: Mapping[str, Any]) -> None:
         """Plan a claim that stays unbound until scheduling. Any other volume can be in any zone."""
         class_name = spec.get("storageClassName")
         if class_name is None and (class_name := default_storage_class_name(objects)):
@@ -127,7 +127,7 @@ def group_claim_events(trial: Trial, group: Group) -> Iterator[Payload]:
 
 
 def _specs_from_templates(
-    objects: "Batch", namespace: str, entries: Iterable[ClaimEntry]
+    objects: Batch, namespace: str, entries: Iterable[ClaimEntry]
 ) -> dict[str, Mapping[str, Any]]:
     """Return the spec of a new claim for each entry whose ResourceClaimTemplate exists, by its name."""
     specs = {}

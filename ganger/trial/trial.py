@@ -82,7 +82,7 @@ class Trial:
         """All events that were applied so far."""
         return [event.payload for event in self._events]
 
-    def fork(self) -> "Trial":
+    def fork(self) -> Trial:
         """Return an independent copy of this Trial in its current state."""
         self._owns_state = False
         other = copy(self)
@@ -101,7 +101,7 @@ class Trial:
     def manifest_at(self, position: int) -> Mapping[str, Any]:
         return self.manifests_at((position,))[position]
 
-    def apply_events(self, payloads: Iterable[Payload]) -> "Trial":
+    def apply_events(self, payloads: Iterable[Payload]) -> Trial:
         """Apply events directly, skipping admission. Returns this Trial."""
         self._append_events(payloads)
         return self
@@ -130,7 +130,7 @@ class Trial:
             self._create_claims(applied)
         return plain
 
-    def _jobs_before(self, edits: Sequence[Edit]) -> "dict[tuple[str, str], EditedJob]":
+    def _jobs_before(self, edits: Sequence[Edit]) -> dict[tuple[str, str], EditedJob]:
         """Return the jobs that `edits` will change, by kind and key."""
         from ganger.interpreting.workloads.jobs.registry import readers_in
         from ganger.trial.editing import job_before_edit, key_of_edited_object, read_only_kind_of_edit
@@ -171,7 +171,7 @@ class Trial:
         self._append_events([*batch.payloads, *gone])
         return plain
 
-    def remove_pods(self, pods: Iterable[Pod]) -> "Trial":
+    def remove_pods(self, pods: Iterable[Pod]) -> Trial:
         """Delete Pods at once, with their claims. Returns this Trial."""
         from ganger.trial.job_removal import pod_deleted_event
 
@@ -210,13 +210,13 @@ class Trial:
 
             self._run_controllers(ClaimRelease, Detacher)
 
-    def with_published_policy(self, scheduler: str) -> "Trial":
+    def with_published_policy(self, scheduler: str) -> Trial:
         """Return a fork that schedules by the policy which the Lease of `scheduler` names."""
         if events := published_policy_events(self.state, scheduler):
             events += daemon_wait_events(self.state, OwnerLookup.for_cluster(self.cluster), scheduler)
         return self.fork().apply_events(events)
 
-    def _run_controllers(self, *kinds: "type[Controller]", about: Sequence[Payload] = ()) -> None:
+    def _run_controllers(self, *kinds: type[Controller], about: Sequence[Payload] = ()) -> None:
         from ganger.worker.controllers.manager import ControllerManager
 
         controllers = ControllerManager(self.state, kinds)
@@ -309,7 +309,7 @@ class Trial:
             return key in state.gpu.setbacks.stuck
         return is_termination_overdue(state, state.pods[key], self.now)
 
-    def new_batch(self) -> "Batch":
+    def new_batch(self) -> Batch:
         from ganger.worker.batch import Batch
 
         # As in a recorded cluster, an edit of the group of a labelled gang stands for an edit of the labels.

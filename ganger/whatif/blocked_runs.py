@@ -104,9 +104,7 @@ def _is_harmless(outcome: RequestOutcome, changed: Case) -> bool:
     return will_pods_end(changed, Ref.parse(f"{kind.name}/{outcome.key}"))
 
 
-def _blocked_runs_of_past_jobs(
-    logged: Case, forks: tuple[Case, Case], late: Callable[[], bool]
-) -> "NextRuns":
+def _blocked_runs_of_past_jobs(logged: Case, forks: tuple[Case, Case], late: Callable[[], bool]) -> NextRuns:
     from ganger.report.projection import ProjectionStopped, build_projection
     from ganger.why.next_runs.listing import NextRuns, blocked_next_runs
 
@@ -117,13 +115,13 @@ def _blocked_runs_of_past_jobs(
     return blocked_next_runs(logged, rows, SearchBudget(None, late), forks=forks)
 
 
-def _render_run(run: "BlockedRun") -> BlockedNextRun:
+def _render_run(run: BlockedRun) -> BlockedNextRun:
     because = Audience(run.job.namespace).render(run.cause.summary)
     return BlockedNextRun(job=run.job.subject, ran_once=run.ran_once, because=because)
 
 
 def _doubts_about_trimmed_pods(
-    runs: Sequence["JobRow"], outcomes: Sequence[RequestOutcome], without: Case, changed: Case
+    runs: Sequence[JobRow], outcomes: Sequence[RequestOutcome], without: Case, changed: Case
 ) -> Iterator[str]:
     from ganger.changes.unrecorded_fields import doubt_of_deleted_account, doubt_of_new_level
     from ganger.interpreting.creation.pod_security import level_in_label

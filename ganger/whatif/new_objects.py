@@ -236,7 +236,7 @@ class _UncreatedPodCase(Case):
     @classmethod
     def from_manifest(
         cls, fork: Fork, ref: Ref, written: Manifest, original: Case | None = None
-    ) -> "_UncreatedPodCase":
+    ) -> _UncreatedPodCase:
         forked_at = fork.branch.base.position
         return cls(
             fork.cluster,

@@ -100,7 +100,7 @@ class Submission(NamedTuple):
     has_passed_dry_run: bool = False
 
     @classmethod
-    def skipped(cls, ref: Ref) -> "Submission":
+    def skipped(cls, ref: Ref) -> Submission:
         """Return the Submission of a job whose turn came after the deadline."""
         return cls(ref, (), 1, STOPPED_BY_DEADLINE)
 

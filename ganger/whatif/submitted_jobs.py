@@ -89,7 +89,7 @@ class SubmittedJob(WhatIfPart, frozen=True, kw_only=True):
         causes = (each.summary for each in self.findings if each.status is not Effect.UNKNOWN)
         return self.not_judged or next(causes, "")
 
-    def with_dry_run(self, dry_run: DryRun) -> "SubmittedJob":
+    def with_dry_run(self, dry_run: DryRun) -> SubmittedJob:
         """Return the job with the warnings of the API server's dry run.
 
         It becomes "cannot tell" if the server did not check it, or if it would start but another object is
@@ -102,7 +102,7 @@ class SubmittedJob(WhatIfPart, frozen=True, kw_only=True):
             return replace(job, starts=None, not_judged=doubt)
         return job
 
-    def with_deadline_exceeded(self) -> "SubmittedJob":
+    def with_deadline_exceeded(self) -> SubmittedJob:
         """Return the job after a timed-out simulation: "cannot tell" if only scheduling blocks it."""
         stages = {each.stage for each in self.findings if each.status is Effect.WOULD_BLOCK}
         if self.starts is not False or stages - {Stage.SCHEDULING}:

@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import Callable, Hashable, Iterator, Sequence
-from typing import Final, Generic, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -25,8 +25,6 @@ MAX_CACHED: Final = 32
 SEARCH_TIMEOUT_S: Final = 50.0
 """Protects a server from tries that are very slow. A search that times out is not cached."""
 
-T = TypeVar("T")
-
 
 def server_search_budget(deadline: float | None, unwanted: Callable[[], bool]) -> SearchBudget | None:
     """Return a search budget that ends after `deadline` seconds, `SEARCH_TIMEOUT_S`, or a cancellation."""
@@ -34,7 +32,7 @@ def server_search_budget(deadline: float | None, unwanted: Callable[[], bool]) -
     return search_budget(deadline, lambda: time.monotonic() >= end or unwanted())
 
 
-class SearchResultCache(Generic[T]):
+class SearchResultCache[T]:
     """An LRU cache of `MAX_CACHED` answers. Threads can share it."""
 
     def __init__(self) -> None:

@@ -4,7 +4,6 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
-from typing import TypeAlias
 
 from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, WORKLOAD, Kind
@@ -40,7 +39,7 @@ from ganger.why.remedies.proving import RemedyCache, RemedyResults, with_remedie
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
 
-_Budget: TypeAlias = SearchBudget | RemedyCache | None
+type _Budget = SearchBudget | RemedyCache | None
 
 _STAGES_ON_NODE = (Stage.BINDING, Stage.STARTUP)
 

@@ -40,7 +40,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import partial
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from ganger.domain.errors import GangerError, PositionConflict, Unfoldable
 from ganger.domain.events import Event, Payload
@@ -58,8 +58,6 @@ from ganger.worker.folded_log import FoldedLog
 if TYPE_CHECKING:  # slow to import, and not needed for reading a file
     from ganger.domain.scheduling.decision import Decision
 
-
-Result = TypeVar("Result")
 
 LOCKED_WRITES: Final = 64
 """After another process was faster, this one locks the log before each write, until so many writes in a row
@@ -110,7 +108,7 @@ class CommittingLog(FoldedLog):
     last_write_s = -math.inf
     """When the store last let this process write to the log, by the monotonic clock."""
 
-    def write_in_turn(self, write: Callable[[], Result]) -> Result:
+    def write_in_turn[Result](self, write: Callable[[], Result]) -> Result:
         """Call `write`, which reads the State and commits at most once, and return its result.
 
         If another process was faster, the others wait while this one catches up and calls `write` again.
@@ -122,7 +120,7 @@ class CommittingLog(FoldedLog):
             if not self._locked_writes_left:
                 try:
                     return write()
-                except (PositionConflict, CommitConflict):
+                except PositionConflict, CommitConflict:
                     self._locked_writes_left = LOCKED_WRITES
                     self.refresh()  # most of the catching up need not keep the others waiting
             # 2. Lock the log. Until its append, this thread cannot write anything else. So the State is read
@@ -142,7 +140,7 @@ class CommittingLog(FoldedLog):
                     self._locked_writes_left -= 1
                 return write()
 
-    def commit(self, decision: "Decision", *, epoch: int | None = None) -> list[Event]:
+    def commit(self, decision: Decision, *, epoch: int | None = None) -> list[Event]:
         """Append a decision as one batch, if it is still valid after the events since its snapshot.
 
         Raises CommitConflict, appending nothing, if it is outdated, and StaleEpoch if another worker took
@@ -169,7 +167,7 @@ class CommittingLog(FoldedLog):
                 )
             return self._fold_appended(log, position, decision.payloads, appended.first, at)
 
-    def commit_run(self, decisions: "Iterable[Decision]", *, epoch: int | None = None) -> list[Event]:
+    def commit_run(self, decisions: Iterable[Decision], *, epoch: int | None = None) -> list[Event]:
         """Append decisions in one transaction, each as a batch of its own.
 
         Each decision is folded before the next is requested, so the next is based on the new State. Raises
@@ -250,7 +248,7 @@ class CommittingLog(FoldedLog):
                 raise fault.error from fault.__cause__
 
     def _fold_uncommitted(
-        self, decisions: "Iterable[Decision]", epoch: int | None
+        self, decisions: Iterable[Decision], epoch: int | None
     ) -> tuple[list[AppendedBatch], list[Event]]:
         """Apply decisions to the State before commit, without listeners. Return batches and events."""
         batches: list[AppendedBatch] = []
@@ -364,7 +362,7 @@ class CommittingLog(FoldedLog):
         return events
 
 
-def _decision_drafts(decision: "Decision") -> list[Draft]:
+def _decision_drafts(decision: Decision) -> list[Draft]:
     return [
         encode_event_for_append(payload, actor=SCHEDULER, cause=decision.cause)
         for payload in decision.payloads

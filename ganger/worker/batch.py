@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol
 
 import msgspec
 
@@ -47,7 +47,6 @@ from ganger.worker.workload_groups import pod_groups_to_apply, templates_by_gene
 if TYPE_CHECKING:
     from ganger.interpreting.admission.configuration.read import ParsedConfiguration
 
-Result = TypeVar("Result")
 
 NAMESPACE_FINALIZER = "kubernetes"
 """Keeps a deleted Namespace until it is empty."""
@@ -67,14 +66,14 @@ class RequestOutcome(msgspec.Struct, frozen=True):
     unknown_fields: tuple[str, ...] = ()
 
 
-class Request(msgspec.Struct, Generic[Result], frozen=True):
+class Request[Result](msgspec.Struct, frozen=True):
     """A change request. Its callback `admit` writes into a Batch; `dry_run` discards the changes.
 
     With an idempotency key it is carried out once, however often it is made. `user` is the name of the user
     who has signed in to make it.
     """
 
-    admit: Callable[["Batch"], Result]
+    admit: Callable[[Batch], Result]
     dry_run: bool = False
     idempotency_key: str | None = None
     user: str | None = None
@@ -103,7 +102,7 @@ class RequestView(admit.AdmissionView, Protocol):
         """Return an object as shown and as stored; None if it is missing."""
 
 
-Admission: TypeAlias = Callable[[RequestView], admit.Admitted]
+Admission = Callable[[RequestView], admit.Admitted]
 """Admits one object, and changes nothing. Raises a Refused."""
 
 
@@ -286,7 +285,7 @@ class Batch:
 
         return self.set_configuration(read_configuration(document))
 
-    def set_configuration(self, read: "ParsedConfiguration") -> RequestOutcome:
+    def set_configuration(self, read: ParsedConfiguration) -> RequestOutcome:
         config = read.config
         if self._state.observed is None and GANGER_SCHEDULER in self._config.scheduler_names:
             config = config.with_implied_names()

@@ -5,7 +5,7 @@ list, from which it is built when it is first needed, and again after a rollback
 """
 
 from collections.abc import Callable, Iterable, Mapping
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any
 
 from ganger.domain import events as ev
 from ganger.domain.objects import Group, Pod
@@ -15,7 +15,7 @@ from ganger.domain.state.state import State
 if TYPE_CHECKING:  # slow to import
     from ganger.interpreting.observing.gangs.simulated_gangs import SimulatedGangs
 
-_Change: TypeAlias = "Callable[[SimulatedGangs], Iterable[ev.Payload]]"
+type _Change = Callable[[SimulatedGangs], Iterable[ev.Payload]]
 
 
 class BatchGangs:

@@ -7,7 +7,7 @@ shows its objects by ObjectViews (`object_views.py`).
 import re
 import uuid
 from collections.abc import Callable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Self
 
 from ganger.domain.errors import Forbidden, PositionConflict, Refused, drop_tracebacks
 from ganger.domain.events.envelope import USER
@@ -35,9 +35,6 @@ CLUSTER_NAME_RULE = "must be a lowercase RFC 1123 subdomain, such as 'team-a'"
 """The rule for cluster names, which are part of URL paths."""
 
 
-Result = TypeVar("Result")
-
-
 def random_uid() -> str:
     return str(uuid.uuid4())
 
@@ -48,11 +45,11 @@ class Cluster(CommittingLog, ObjectViews):
     def __init__(
         self,
         log: EventLog,
-        snapshots: "Snapshots | None",
+        snapshots: Snapshots | None,
         *,
         clock: Clock,
         new_uid: Callable[[], str] = random_uid,
-        samples: "TimelineSampleCache | None" = None,
+        samples: TimelineSampleCache | None = None,
         is_lazy: bool = False,
     ) -> None:
         super().__init__(log, snapshots, clock=clock, samples=samples, is_lazy=is_lazy)
@@ -61,7 +58,7 @@ class Cluster(CommittingLog, ObjectViews):
     @classmethod
     def open(
         cls,
-        store: "Store",
+        store: Store,
         name: str,
         *,
         clock: Clock,
@@ -102,13 +99,13 @@ class Cluster(CommittingLog, ObjectViews):
         dry_run: bool = False,
         idempotency_key: str | None = None,
         delete: Sequence[tuple[Kind, str]] = (),
-    ) -> "list[RequestOutcome]":
+    ) -> list[RequestOutcome]:
         """Create or update objects by their whole manifests, and then `delete` others, as one batch.
 
         Raises a Refused, and appends nothing, if one of them is not admitted.
         """
 
-        def admit(batch: "Batch") -> "list[RequestOutcome]":
+        def admit(batch: Batch) -> list[RequestOutcome]:
             applied = [batch.apply(manifest, namespace=namespace) for manifest in manifests]
             return [*applied, *batch.delete_all(delete, grace=None)]
 
@@ -116,7 +113,7 @@ class Cluster(CommittingLog, ObjectViews):
 
     def configure(
         self, document: dict[str, Any], *, actor: str = USER, dry_run: bool = False
-    ) -> "RequestOutcome":
+    ) -> RequestOutcome:
         """Configure the scheduler by a whole KubeSchedulerConfiguration. Raises Invalid, BadRequest."""
         return self._execute_one(lambda batch: batch.configure(document), actor=actor, dry_run=dry_run)
 
@@ -127,7 +124,7 @@ class Cluster(CommittingLog, ObjectViews):
         grace: int | None = None,
         actor: str = USER,
         dry_run: bool = False,
-    ) -> "list[RequestOutcome]":
+    ) -> list[RequestOutcome]:
         """Delete objects as one batch. Raises NotFound, and deletes nothing, if one does not exist."""
         return self._execute_one(
             lambda batch: batch.delete_all(targets, grace=grace),
@@ -135,14 +132,14 @@ class Cluster(CommittingLog, ObjectViews):
             dry_run=dry_run,
         )
 
-    def execute_requests(
-        self, requests: "Sequence[Request[Result]]", *, actor: str = USER
+    def execute_requests[Result](
+        self, requests: Sequence[Request[Result]], *, actor: str = USER
     ) -> list[Result | Exception]:
         """Do as `commit_requests`, and return only the results."""
         return self.commit_requests(requests, actor=actor)[0]
 
-    def commit_requests(
-        self, requests: "Sequence[Request[Result]]", *, actor: str = USER
+    def commit_requests[Result](
+        self, requests: Sequence[Request[Result]], *, actor: str = USER
     ) -> tuple[list[Result | Exception], State]:
         """Carry out independent requests. Each sees the ones before it, and is a batch of its own.
 
@@ -162,14 +159,14 @@ class Cluster(CommittingLog, ObjectViews):
                 except CannotFold as fault:
                     unfoldable[fault.request] = fault.error  # try again without this request
 
-    def new_batch(self) -> "Batch":
+    def new_batch(self) -> Batch:
         """An empty batch on the current State."""
         from ganger.worker.batch import Batch
 
         return Batch(self.state, self.manifest_at, now=self.clock.now(), new_uid=self._new_uid)
 
-    def _admit_and_commit(
-        self, requests: "Sequence[Request[Result]]", actor: str, unfoldable: Mapping[int, Exception]
+    def _admit_and_commit[Result](
+        self, requests: Sequence[Request[Result]], actor: str, unfoldable: Mapping[int, Exception]
     ) -> tuple[list[Result | Exception], State]:
         if self.is_observed:
             raise Forbidden(
@@ -184,9 +181,9 @@ class Cluster(CommittingLog, ObjectViews):
         outcomes = [committed.refusals.get(index, result) for index, result in enumerate(results)]
         return outcomes, committed.state
 
-    def _admit_all(
-        self, requests: "Sequence[Request[Result]]", actor: str, unfoldable: Mapping[int, Exception]
-    ) -> "tuple[list[Result | Exception], list[AdmittedRequest]]":
+    def _admit_all[Result](
+        self, requests: Sequence[Request[Result]], actor: str, unfoldable: Mapping[int, Exception]
+    ) -> tuple[list[Result | Exception], list[AdmittedRequest]]:
         """Admit `requests` in order. Returns the result or error of each, and the events to append."""
         batch = self.new_batch()
         results: list[Result | Exception] = []
@@ -219,9 +216,9 @@ class Cluster(CommittingLog, ObjectViews):
                 batch.roll_back_to(mark)
         return results, admitted
 
-    def _execute_one(
+    def _execute_one[Result](
         self,
-        admit: "Callable[[Batch], Result]",
+        admit: Callable[[Batch], Result],
         *,
         actor: str,
         dry_run: bool,

@@ -49,7 +49,7 @@ class SubjectIndex:
         """Return the index of `events`, which must not change. It is valid until the next call."""
         if events is self._events:
             return self._positions
-        common = sum(takewhile(bool, map(is_, events, self._events)))
+        common = sum(takewhile(bool, map(is_, events, self._events, strict=False)))
         for event in self._events[common:]:
             for subject in subjects_of_event(event.payload):
                 self._positions[subject].pop()

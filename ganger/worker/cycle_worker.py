@@ -60,7 +60,7 @@ class Schedulable(Protocol):
 
     def refresh(self) -> list[Event]: ...
 
-    def new_batch(self) -> "Batch": ...
+    def new_batch(self) -> Batch: ...
 
     def write_in_turn(self, write: Callable[[], bool]) -> bool: ...
 
@@ -146,7 +146,7 @@ class Decider:
             return True
         try:
             return self.cluster.write_in_turn(lambda: self._commit_due_decisions(first, began))
-        except (PositionConflict, CommitConflict):
+        except PositionConflict, CommitConflict:
             # The lock on the log was lost: PostgreSQL ends a transaction that idles during a long decision.
             # A second try under a lock would end the same way, so this one decides without a lock.
             self.cluster.refresh()
@@ -199,7 +199,7 @@ class _Component(NamedTuple):
 
     actor: str
     next_due: Callable[[], int | None]
-    act: Callable[["Batch"], int | None]
+    act: Callable[[Batch], int | None]
 
 
 class Worker(Decider):
@@ -367,10 +367,10 @@ class Worker(Decider):
     def _next_kubelet_time(self) -> int | None:
         return self._kubelet.next_due(self.cluster.state)
 
-    def _run_kubelet(self, batch: "Batch") -> None:
+    def _run_kubelet(self, batch: Batch) -> None:
         self._kubelet.run_due_transitions(self.cluster.state, batch, batch.now)
 
-    def _run_pod_gc(self, batch: "Batch") -> int:
+    def _run_pod_gc(self, batch: Batch) -> int:
         """End the Pods of a node that has been missing for long enough."""
         assert self._pod_gc is not None
         return self._pod_gc.delete_pods_of_next_node(self.cluster.state, batch)
@@ -379,20 +379,20 @@ class Worker(Decider):
         """Return 0, which is always due, if the controllers have work."""
         return 0 if self._controllers.has_work else None
 
-    def _reconcile(self, batch: "Batch") -> None:
+    def _reconcile(self, batch: Batch) -> None:
         self._controllers.reconcile_next(self.cluster.state, batch)
 
     def _next_emptying_time(self) -> int | None:
         return namespaces.next_emptying_time(self.cluster.state)
 
-    def _empty_namespaces(self, batch: "Batch") -> None:
+    def _empty_namespaces(self, batch: Batch) -> None:
         namespaces.empty_due_namespaces(self.cluster.state, batch)
 
-    def _expire_assumed_pods(self, batch: "Batch") -> None:
+    def _expire_assumed_pods(self, batch: Batch) -> None:
         """Give up on the assumed Pods that have waited for too long."""
         batch.payloads += binding_outcome_events(self.cluster.state, batch.now)
 
-    def _log_timeouts(self, batch: "Batch") -> None:
+    def _log_timeouts(self, batch: Batch) -> None:
         """Write the events that the policy `gpu` derives from the time, such as that a Pod is stuck."""
         batch.payloads += timeout_events(self.cluster.state, batch.now)
 

@@ -9,7 +9,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from itertools import islice
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from ganger.domain.errors import CorruptLog, Expired
 from ganger.domain.events import Event
@@ -58,8 +58,6 @@ WAYPOINT_EVERY = 1_000
 CACHE_WAIT_S = 0.25
 """How long a server waits for a locked store to save a cache, since clients wait meanwhile."""
 
-_T = TypeVar("_T")
-
 
 class FoldedLog:
     """A log and its current State. Safe to use from several threads.
@@ -74,10 +72,10 @@ class FoldedLog:
     def __init__(
         self,
         log: EventLog,
-        snapshots: "Snapshots | None",
+        snapshots: Snapshots | None,
         *,
         clock: Clock,
-        samples: "TimelineSampleCache | None" = None,
+        samples: TimelineSampleCache | None = None,
         is_lazy: bool = False,
     ) -> None:
         """Fold the log up to its head; with `is_lazy`, only when `state` is first read."""
@@ -138,7 +136,7 @@ class FoldedLog:
             return self._state
 
     @property
-    def original(self) -> "FoldedLog":
+    def original(self) -> FoldedLog:
         """The cluster of which this is a ClusterCopy, or else itself. Its State has the shared caches."""
         return self
 
@@ -258,7 +256,7 @@ class FoldedLog:
         except DamagedEvent:  # a snapshot may lie between the damage and `position`
             return self.state_at(position)
 
-    def resume_after(self, damage: DamagedEvent, start: Callable[[State], _T], reached: int) -> _T:
+    def resume_after[T](self, damage: DamagedEvent, start: Callable[[State], T], reached: int) -> T:
         """Skip the damage that has stopped a fold at the position `reached`, and `start` at a later State.
 
         Raises DamagedEvent outside of `skipping_damage`, and if the present state rests on the damage.
@@ -426,7 +424,7 @@ class FoldedLog:
             return first_state(self.log)
 
 
-def open_log(store: "Store", name: str) -> "tuple[EventLog, Snapshots, TimelineSampleCache]":
+def open_log(store: Store, name: str) -> tuple[EventLog, Snapshots, TimelineSampleCache]:
     """Return the log of the cluster `name`, with the snapshots and the samples that are stored beside it."""
     from ganger.store.samples import TimelineSampleCache
     from ganger.store.snapshots import Snapshots

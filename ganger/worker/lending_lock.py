@@ -53,7 +53,7 @@ class LendingLock(FairLock):
             self._depth, self._lent_depth, self._offer = self._lent_depth, 0, None
         return True
 
-    def _wait_for_turn(self, turn: "threading.Lock", most_s: float | None) -> bool:
+    def _wait_for_turn(self, turn: threading.Lock, most_s: float | None) -> bool:
         with self._guard:
             offer = self._offer
             if offer and not self._lent_depth and self.offered_for_s >= offer.after_s:

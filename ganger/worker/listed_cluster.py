@@ -33,7 +33,7 @@ class UnwrittenLog(EventLog):
     store.
     """
 
-    def __init__(self, opened: Callable[[], "Store"], stream: str) -> None:
+    def __init__(self, opened: Callable[[], Store], stream: str) -> None:
         self._opened = opened
         self._store: Store | None = None
         self.events: list[Event] = []
@@ -41,7 +41,7 @@ class UnwrittenLog(EventLog):
         self._init_stream_state(stream)
 
     @property
-    def store(self) -> "Store":  # type: ignore[override]  # it is never assigned
+    def store(self) -> Store:  # type: ignore[override]  # it is never assigned
         if self._store is None:
             self._store = self._opened()
             for at, together in groupby(self.events, key=lambda event: event.at):
@@ -145,7 +145,7 @@ def _draft_of(event: Event) -> Draft:
 class ListedCluster(Cluster):
     """An observed cluster whose log stays in memory, without snapshots. Fill it first, then query it."""
 
-    def __init__(self, opened: Callable[[], "Store"], name: str, *, clock: Clock) -> None:
+    def __init__(self, opened: Callable[[], Store], name: str, *, clock: Clock) -> None:
         log = UnwrittenLog(opened, name)
         self._events = log.events
         super().__init__(log, None, clock=clock)

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 ENTRY_POINT_GROUP: Final = "ganger.plugins"
 
 
-def load_installed_plugin(name: str) -> "Plugin | None":
+def load_installed_plugin(name: str) -> Plugin | None:
     """Load a third-party plugin by its entry point name; None if no installed package has it.
 
     Raises PluginError if it cannot be loaded or is no plugin, or if two packages have one of the name.
@@ -33,7 +33,7 @@ def load_installed_plugin(name: str) -> "Plugin | None":
         raise PluginError(f"plugin {name} cannot be loaded from {value}: {_describe_error(error)}") from error
 
 
-def _instantiate_plugin(plugin: Any, name: str) -> "Plugin":
+def _instantiate_plugin(plugin: Any, name: str) -> Plugin:
     """Instantiate a plugin class. Raises TypeError unless it is a valid filter or score with this name."""
     from ganger.domain.nodes.plugins.plugin import NodeFilter
     from ganger.domain.nodes.plugins.score_plugin import NodeScore

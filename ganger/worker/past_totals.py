@@ -74,7 +74,7 @@ def _next_sample_time(at: int) -> int:
 class PastTotals:
     """Samples a cluster's totals over time for charts. Without a sample cache, it stores nothing."""
 
-    def __init__(self, samples: "TimelineSampleCache | None") -> None:
+    def __init__(self, samples: TimelineSampleCache | None) -> None:
         self._samples = samples
         self._new: list[TotalsBetween] = []
         self._last = 0

@@ -17,7 +17,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from itertools import count
 from threading import Condition, Event, Thread
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from ganger.domain.errors import CorruptLog, GangerError
 from ganger.domain.kube.times import SECOND
@@ -371,10 +371,7 @@ def describe_worker(name: str) -> str:
 # A work queue with delays: several threads take items, and no item is taken by two threads at once.
 
 
-Item = TypeVar("Item", bound=Hashable)
-
-
-class WorkQueue(Generic[Item]):
+class WorkQueue[Item: Hashable]:
     """A thread-safe queue of delayed items, each of which only one thread processes at a time.
 
     Items are taken in order of due time. A requeued item goes behind all that are already due, so it cannot

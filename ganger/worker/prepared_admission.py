@@ -7,7 +7,7 @@ Otherwise it runs again, unless the request was invalid: that was true while the
 """
 
 from collections.abc import Callable, Mapping
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from ganger.domain.errors import BadRequest, Invalid, Refused, drop_tracebacks
 from ganger.domain.kube.version_rules import ClusterVersion
@@ -15,11 +15,8 @@ from ganger.domain.objects import PriorityClassFacts
 from ganger.worker.batch import ObjectRead, RequestView
 from ganger.worker.cluster import Cluster
 
-Result = TypeVar("Result")
-Seen = TypeVar("Seen")
 
-
-class PreparedAdmission(Generic[Result]):
+class PreparedAdmission[Result]:
     """Runs `admit` on `cluster` at once. A later call gives that result, or runs it again on a newer view."""
 
     def __init__(self, admit: Callable[[RequestView], Result], cluster: Cluster) -> None:
@@ -76,7 +73,7 @@ class _NotedReads:
     def has_child_groups(self, composite: str) -> bool:
         return self._note(lambda view: view.has_child_groups(composite))
 
-    def _note(self, read: Callable[[RequestView], Seen]) -> Seen:
+    def _note[Seen](self, read: Callable[[RequestView], Seen]) -> Seen:
         with self._cluster.lock:  # an earlier State may have been dropped, with uncommitted events in it
             seen = read(self._cluster.new_batch())
         self._noted.append((read, seen))

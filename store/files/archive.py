@@ -10,7 +10,7 @@ from collections import deque
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from itertools import islice
-from typing import BinaryIO, Final, TypeVar
+from typing import BinaryIO, Final
 
 import msgspec
 
@@ -34,7 +34,6 @@ PROGRESS_INTERVAL: Final = 2000
 MAX_DEPTH: Final = 1000
 """Levels of nesting in a line. It is Python's limit on recursion, so no release has stored a deeper one."""
 
-_Form = TypeVar("_Form")
 
 _GZIP: Final = b"\x1f\x8b"
 _FORMAT_MARKERS: Final = (FORMAT.encode(), b'{"chainHash"', b'"format":"ganger-')
@@ -240,7 +239,7 @@ def _number_lines(source: Iterable[bytes]) -> Iterator[tuple[int, bytes]]:
             yield number, content + b"\n" if is_whole else content
 
 
-def decode_file_line(line: bytes, form: type[_Form]) -> _Form:
+def decode_file_line[Form](line: bytes, form: type[Form]) -> Form:
     """Parse a line of a file. Raises msgspec.DecodeError, also if it has more than `MAX_DEPTH` levels."""
     if is_nested_deeper(line, MAX_DEPTH):  # the decoder's own limit depends on the version of Python
         raise msgspec.DecodeError(TOO_DEEP)

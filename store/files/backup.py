@@ -25,7 +25,7 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from itertools import chain, islice
-from typing import BinaryIO, Final, NamedTuple, Self, TypeVar, cast
+from typing import BinaryIO, Final, NamedTuple, Self, cast
 
 import msgspec
 from sqlalchemy import ColumnElement, Connection, func, insert, select, update
@@ -98,9 +98,6 @@ Progress = Callable[[int, int], None]
 
 PositionCallback = Callable[[int], None]
 """Reports the progress in one cluster: called with its position."""
-
-Line = TypeVar("Line", bound=msgspec.Struct)
-Found = TypeVar("Found")
 
 
 class BackedUpCluster(NamedTuple):
@@ -274,7 +271,7 @@ def check_backup(file: BinaryIO, *, progress: Progress | None = None) -> None:
     _for_each_cluster(file, verify_cluster, progress)
 
 
-def skim_backup(file: BinaryIO, look: Callable[[str, Archive], Found]) -> dict[str, Found]:
+def skim_backup[Found](file: BinaryIO, look: Callable[[str, Archive], Found]) -> dict[str, Found]:
     """Return what `look` finds in each cluster. Events that it leaves unread are not decoded, to save time.
 
     Raises BadBackup.
@@ -484,7 +481,7 @@ class _BackupReader:
         self._hash.update(line)
         return line
 
-    def decode_next_line(self, form: type[Line]) -> Line:
+    def decode_next_line[Line: msgspec.Struct](self, form: type[Line]) -> Line:
         """Decode the next line as the given struct type. Raises BadBackup if that fails."""
         line = next(self)
         self._bytes_left -= len(line)

@@ -1,7 +1,7 @@
 """Imports a `ganger-log` file into a stream without events."""
 
 from collections.abc import Callable, Iterable, Iterator
-from typing import Final, TypeVar
+from typing import Final
 
 from sqlalchemy import Connection
 
@@ -23,8 +23,6 @@ CHUNK_BYTES: Final = 16 << 20
 
 MAX_CACHED_IDS: Final = 1 << 18
 """The most object ids that an import caches. Beyond that, all are dropped and looked up again."""
-
-_Item = TypeVar("_Item")
 
 
 def import_log(
@@ -80,8 +78,8 @@ def import_in_transaction(
     return writing.row
 
 
-def split_into_chunks(items: Iterable[_Item], size_of: Callable[[_Item], int]) -> Iterator[list[_Item]]:
-    chunk: list[_Item] = []
+def split_into_chunks[Item](items: Iterable[Item], size_of: Callable[[Item], int]) -> Iterator[list[Item]]:
+    chunk: list[Item] = []
     size = 0
     for item in items:
         chunk.append(item)

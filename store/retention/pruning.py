@@ -8,7 +8,7 @@ one.
 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 from sqlalchemy import Column, Connection, delete, exists, func, select, update
@@ -36,8 +36,6 @@ from ganger.store.tables import (
     subjects,
 )
 from ganger.store.verify import Progress
-
-Key = TypeVar("Key", int, str)
 
 RECENT_EVENTS: Final = 100_000
 """Snapshots within so many events of the head all stay."""
@@ -121,7 +119,7 @@ class _OldRows:
     def event_position_pages(self) -> Iterator[Sequence[int]]:
         return self._key_pages(events.c.position, events.c.position)
 
-    def delete_old_rows_of_table(self, key: Column[Key], *, position: Column[int]) -> None:
+    def delete_old_rows_of_table[Key: (int, str)](self, key: Column[Key], *, position: Column[int]) -> None:
         """Delete one table's rows from before the log's start, in short transactions."""
         for page in self._key_pages(key, position):
             with lock_stream_briefly(self._log) as connection:
@@ -197,7 +195,7 @@ class _OldRows:
             update(streams).where(streams.c.id == self._id).values(forgotten=streams.c.forgotten + count)
         )
 
-    def _key_pages(self, key: Column[Key], position: Column[int]) -> Iterator[Sequence[Key]]:
+    def _key_pages[Key: (int, str)](self, key: Column[Key], position: Column[int]) -> Iterator[Sequence[Key]]:
         own = key.table.c.stream_id == self._id
         rest = first = select(key).where(own, position <= self._begins).order_by(key).limit(PAGE)
         while True:
@@ -208,5 +206,7 @@ class _OldRows:
             yield page
             rest = first.where(key > page[-1])
 
-    def _delete_by_keys(self, connection: Connection, key: Column[Key], values: Sequence[Key]) -> None:
+    def _delete_by_keys[Key: (int, str)](
+        self, connection: Connection, key: Column[Key], values: Sequence[Key]
+    ) -> None:
         connection.execute(delete(key.table).where(key.table.c.stream_id == self._id, key.in_(values)))

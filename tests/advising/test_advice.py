@@ -194,4 +194,4 @@ def test_topology_spread_is_checked_at_the_last_of_parallel_bindings(
     spread = [{**rule, "labelSelector": {"matchLabels": {"app": "x"}}}]
     pods = [pod(f"p{n}", group=gang, labels={"app": "x"}, topologySpreadConstraints=spread) for n in range(3)]
     record.see(*(node(zone, labels={"zone": zone}) for zone in "ab"), group("g", 3), *pods)
-    assert [each.entity for each in record.see(*map(bound, pods, nodes))] == differs
+    assert [each.entity for each in record.see(*map(bound, pods, nodes, strict=False))] == differs

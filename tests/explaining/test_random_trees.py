@@ -28,7 +28,7 @@ class Part(NamedTuple):
     """A group. Its `members` are a number of Pods, or its groups."""
 
     minimum: int
-    members: "int | list[Part]"
+    members: int | list[Part]
 
     @property
     def count(self):

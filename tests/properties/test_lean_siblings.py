@@ -23,7 +23,7 @@ class Group:
     name: str
     minimum: int | None
     pods: int = 0
-    below: "list[Group]" = field(default_factory=list)
+    below: list[Group] = field(default_factory=list)
     started: bool | None = None
     """None: not tried yet."""
     place: int = 0
@@ -32,12 +32,12 @@ class Group:
     def needs(self) -> int:
         return self.minimum or 1
 
-    def each(self) -> "Iterator[Group]":
+    def each(self) -> Iterator[Group]:
         yield self
         for child in self.below:
             yield from child.each()
 
-    def running(self) -> "Iterator[Group]":
+    def running(self) -> Iterator[Group]:
         """It and those below it that started, with all above them."""
         if self.started:
             yield self

@@ -98,7 +98,7 @@ def fixed(rows, widths=(-8, 10, 10, 19, 19, 10, 10, 40)):
         return (b"%*s " % (width, raw)).decode()
 
     lines = [rows[0], ["-" * abs(width) for width in widths], *rows[1:]]
-    return "".join("".join(map(cell, line, widths)) + "\n" for line in lines)
+    return "".join("".join(map(cell, line, widths, strict=False)) + "\n" for line in lines)
 
 
 @pytest.mark.parametrize(

@@ -134,7 +134,7 @@ def test_scheduler_decides_as_its_twin_or_stops(store, monkeypatch, tmp_path, be
     position = damaged.damage(how, which)
     try:
         play(after)
-    except (CorruptLog, MarkedAsDamaged):
+    except CorruptLog, MarkedAsDamaged:
         mark_suspected_damage(store)
         assert damaged.cluster.log.read_harm() is not None
     log = damaged.cluster.log

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from functools import reduce
-from typing import TypeAlias, assert_never
+from typing import assert_never
 
 from ganger.domain.devices.cel.errors import SelectorCompileError, SelectorRuntimeError, compilation_error
 from ganger.domain.devices.cel.library.durations import parse_duration
@@ -23,7 +23,7 @@ from ganger.domain.devices.cel.static_types import (
 from ganger.domain.devices.cel.syntax import Expr, ExprKind
 from ganger.domain.devices.cel.values import type_name
 
-_Scope: TypeAlias = Mapping[str, CelType]
+type _Scope = Mapping[str, CelType]
 
 _MAX_TYPE_SIZE = 32
 _DEVICE = CelType("kubernetes.DRADevice")
@@ -130,7 +130,7 @@ class _TypeChecker:
         types = [self.type_of(operand, scope) for operand in node.operands]
         self._open_formats -= node.name == ".format"
         if node.name in ("_&&_", "_||_"):
-            conditions = list(map(self._expect_bool, node.operands, types))
+            conditions = list(map(self._expect_bool, node.operands, types, strict=False))
             return FAULTY if FAULTY in conditions else BOOL
         if node.name == "_?._":
             field = self._field_type(node, types[0], node.operands[1].value)
@@ -236,4 +236,6 @@ def _optional_type(inner: CelType) -> CelType:
 
 
 def _is_same_type(a: CelType, b: CelType) -> bool:
-    return UNSET in (a, b) or (a.name == b.name and all(map(_is_same_type, a.parameters, b.parameters)))
+    return UNSET in (a, b) or (
+        a.name == b.name and all(map(_is_same_type, a.parameters, b.parameters, strict=False))
+    )

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from functools import partial
-from typing import TypeAlias, assert_never
+from typing import assert_never
 
 from ganger.domain.devices.cel.errors import NO_OVERLOAD, SelectorRuntimeError
 from ganger.domain.devices.cel.library.access import (
@@ -84,7 +84,7 @@ def _compile_field_access(target: Closure, name: str) -> Closure:
 def _compile_list(node: Expr, operands: Sequence[Closure]) -> Closure:
     if _has_only_literals(node):
         return _constant_closure([each.value for each in node.operands])
-    items = list(map(_wrap_result_in_optional, node.operands, operands))
+    items = list(map(_wrap_result_in_optional, node.operands, operands, strict=True))
     return lambda run: run.spend_steps_for_size(
         [found.value for item in items if (found := item(run)).present]
     )
@@ -97,7 +97,7 @@ def _compile_map(node: Expr, operands: Sequence[Closure]) -> Closure:
     optional, so that one test serves for every entry.
     """
     keys = operands[::2]
-    optional_values = map(_wrap_result_in_optional, node.operands[1::2], operands[1::2])
+    optional_values = map(_wrap_result_in_optional, node.operands[1::2], operands[1::2], strict=True)
     pairs = list(zip(keys, optional_values, strict=True))
 
     def build_map(run: CelRun) -> Value:
@@ -177,7 +177,7 @@ def _compile_call(name: str, operands: Sequence[Closure]) -> Closure:
 # The macros that bind variables, and the logic that `all` and `exists` share with `&&` and `||`.
 
 
-_Iterations: TypeAlias = Callable[[CelRun], Iterator[Value]]
+type _Iterations = Callable[[CelRun], Iterator[Value]]
 
 
 def _require_bool(value: Value) -> bool:

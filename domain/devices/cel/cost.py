@@ -20,8 +20,8 @@ class _Size(NamedTuple):
     """The estimated maximum length of a value, and the sizes of its items and, for a map, its keys."""
 
     length: int = 0
-    item: "_Size | None" = None
-    key: "_Size | None" = None
+    item: _Size | None = None
+    key: _Size | None = None
 
 
 class _Estimate(NamedTuple):

@@ -12,14 +12,13 @@ from collections.abc import Callable, Iterator
 from functools import cache
 from itertools import accumulate
 from string import ascii_letters, digits
-from typing import TypeAlias
 
 from ganger.domain.caches import bounded_cache
 from ganger.domain.devices.cel.errors import SelectorRuntimeError
 from ganger.domain.devices.cel.lexer import CONTROL_ESCAPES
 from ganger.domain.devices.cel.values import CelRun
 
-_Threads: TypeAlias = tuple[int, ...]
+type _Threads = tuple[int, ...]
 
 _WORD = frozenset(ascii_letters + digits + "_")
 _MAX_CACHED_STEPS = 20_000
@@ -150,10 +149,10 @@ def _anchor_matches(anchor: str, before: str, after: str) -> bool:
 # are joined and repeated as lists (Thompson's construction).
 
 
-CharacterTest: TypeAlias = Callable[[str], bool]
-Instruction: TypeAlias = CharacterTest | tuple[int, ...] | str
+type CharacterTest = Callable[[str], bool]
+type Instruction = CharacterTest | tuple[int, ...] | str
 """Take one character; or jump by each offset, the preferred one first; or assert one of `A z ^ $ b B`."""
-Program: TypeAlias = list[Instruction]
+type Program = list[Instruction]
 
 
 def parse_regex(pattern: str) -> tuple[Program, int]:

@@ -6,7 +6,7 @@ The compiler is imported on first use: most clusters have no selectors.
 import json
 from collections.abc import Iterator, Mapping
 from functools import cached_property, lru_cache, partial
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -199,7 +199,7 @@ class CompiledSelector:
         return f"CEL result of type {name} could not be converted to bool: {reason}"
 
     @cached_property
-    def _selectors_of_and_parts(self) -> list["CompiledSelector"]:
+    def _selectors_of_and_parts(self) -> list[CompiledSelector]:
         return [CompiledSelector(self._text, part) for part in _split_at_and_operators(self._tree)]
 
 
@@ -219,10 +219,10 @@ def compile_selector(text: str) -> CompiledSelector:
 # What an expression can read of a device, found from its tree alone.
 
 
-_Path: TypeAlias = tuple[str, ...]
+type _Path = tuple[str, ...]
 """The keys that lead from `device` to a value."""
-_Aliases: TypeAlias = Mapping[str, _Path | None]
-EntryNames: TypeAlias = tuple[list[str], list[str]]
+type _Aliases = Mapping[str, _Path | None]
+type EntryNames = tuple[list[str], list[str]]
 """Names of attributes and of capacities, as in a manifest."""
 
 

@@ -18,7 +18,7 @@ class CelType(Struct, frozen=True):
     """A compile-time CEL type. A one-letter name, such as `A`, stands for a generic type parameter."""
 
     name: str
-    parameters: tuple["CelType", ...] = ()
+    parameters: tuple[CelType, ...] = ()
 
     def __str__(self) -> str:
         name = _SHOWN_NAMES.get(self.name, self.name)
@@ -66,7 +66,7 @@ def common_type(a: CelType, b: CelType) -> CelType | None:
         return None
     if a.name == "type":
         return a
-    parameters = tuple(filter(None, map(common_type, a.parameters, b.parameters)))
+    parameters = tuple(filter(None, map(common_type, a.parameters, b.parameters, strict=False)))
     return CelType(a.name, parameters) if len(parameters) == len(a.parameters) else None
 
 

@@ -28,7 +28,7 @@ class Expr(Struct, frozen=True):
 
     kind: ExprKind
     name: str
-    operands: tuple["Expr", ...]
+    operands: tuple[Expr, ...]
     at: int
     span: tuple[int, int]
     depth: int
@@ -39,7 +39,7 @@ class Expr(Struct, frozen=True):
     def is_cel_bind_macro(self) -> bool:
         return self.kind is ExprKind.MACRO and self.name == "bind"
 
-    def walk(self) -> Iterator["Expr"]:
+    def walk(self) -> Iterator[Expr]:
         pending = [self]
         while pending:
             yield (node := pending.pop())

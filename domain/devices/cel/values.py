@@ -7,7 +7,7 @@ CEL, so this package compares classes exactly. No value is changed after it is m
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Interface, IPv6Address, IPv6Interface
-from typing import Any, TypeAlias
+from typing import Any
 
 from msgspec import Struct
 
@@ -17,7 +17,7 @@ from ganger.domain.devices.cel.semver import Semver
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.quantities import parse_quantity
 
-Value: TypeAlias = Any
+Value = Any
 """An instance of a class in TYPE_NAMES."""
 
 NANO = 10**9
@@ -151,7 +151,7 @@ def equal(a: Value, b: Value) -> bool:
     if type(a) is not type(b):
         return type(a) in NUMBERS and type(b) in NUMBERS and bool(a == b)
     if type(a) is list:
-        return len(a) == len(b) and all(map(equal, a, b))
+        return len(a) == len(b) and all(map(equal, a, b, strict=True))
     if type(a) is CelOptional:
         return a.present is b.present and equal(a.value, b.value)
     return bool(a == b)
@@ -220,7 +220,7 @@ class CelRun:
         return value
 
 
-Closure: TypeAlias = Callable[[CelRun], Value]
+type Closure = Callable[[CelRun], Value]
 
 _PARTS: dict[type, Callable[[Value], list[Value]]] = {
     list: lambda items: items,

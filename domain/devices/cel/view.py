@@ -22,7 +22,7 @@ class DeviceView(Struct, frozen=True):
     attributes: Mapping[str, Any]
     capacity: Mapping[str, Any]
 
-    def restricted_to(self, attributes: Iterable[str], capacity: Iterable[str]) -> "DeviceView":
+    def restricted_to(self, attributes: Iterable[str], capacity: Iterable[str]) -> DeviceView:
         return DeviceView(
             self.driver,
             self.shared,

@@ -56,8 +56,7 @@ def packing_scores(usage: NodeUsage, shape: PodShape, rows: Rows | slice, placed
         return (~usage.columns.has_gpus[rows]).astype(np.int64)
     has, used = usage.allocatable, usage.used
     free = sum(np.maximum(has[each][rows] - used[each][rows] - placed * n, 0) for each, n in gpu_requests)
-    found: Points = _MAX_POINTS - np.minimum(free, _MAX_POINTS).astype(np.int64)
-    return found
+    return _MAX_POINTS - np.asarray(np.minimum(free, _MAX_POINTS), dtype=np.int64)
 
 
 def packing_score_of_node(usage: NodeUsage, shape: PodShape, row: int) -> int:

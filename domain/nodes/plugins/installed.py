@@ -6,7 +6,7 @@ configuration, a decision or an explanation needs it. So this module must stay q
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from ganger.domain.errors import GangerError, PluginError
 
@@ -14,11 +14,11 @@ if TYPE_CHECKING:
     from ganger.domain.nodes.plugins.plugin import NodeFilter
     from ganger.domain.nodes.plugins.score_plugin import NodeScore
 
-Plugin: TypeAlias = "NodeFilter | NodeScore"
-Loader: TypeAlias = "Callable[[str], Plugin | None]"
+type Plugin = NodeFilter | NodeScore
+type Loader = Callable[[str], Plugin | None]
 """Loads the plugin of a name; None if no package has it. Raises PluginError if it cannot be used."""
 
-_INSTALLED: "dict[str, Plugin]" = {}
+_INSTALLED: dict[str, Plugin] = {}
 _LOADERS: list[Loader] = []
 
 
@@ -32,7 +32,7 @@ def install(plugin: Plugin) -> None:
     _INSTALLED[plugin.name] = plugin
 
 
-def installed(name: str) -> "Plugin | None":
+def installed(name: str) -> Plugin | None:
     """Return the named third-party plugin, or None. Raises PluginError if it fails to load."""
     if name not in _INSTALLED:
         for loader in _LOADERS:

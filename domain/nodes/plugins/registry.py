@@ -98,7 +98,7 @@ def filter_named(name: str) -> Filter | None:
     return plugin if isinstance(plugin, Filter) else None
 
 
-def _try_load_plugin(name: str) -> "Plugin | None":
+def _try_load_plugin(name: str) -> Plugin | None:
     """Load a third-party plugin; None on failure, so that an event log stays readable without it."""
     try:
         return installed(name)

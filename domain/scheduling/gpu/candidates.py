@@ -197,7 +197,7 @@ class _FitChecker:
 # these bounds has at its top the only entities that could end in time.
 
 
-def backfill_index(state: State, now: int) -> "BackfillIndex":
+def backfill_index(state: State, now: int) -> BackfillIndex:
     """Return the up-to-date BackfillIndex. It is rebuilt when a Job's or Workload's time limit changes."""
     found = state.cached(backfill_index, time_limits_revision(state), BackfillIndex)
     found.index_changed_entities(state, now)

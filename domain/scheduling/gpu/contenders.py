@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Hashable, Iterator
 from functools import partial
 from heapq import merge, nsmallest
 from itertools import chain, islice
-from typing import Final, TypeAlias
+from typing import Final
 
 from ganger.domain.kube.policy import FAIR
 from ganger.domain.queue.minimum_demand import MinimumDemand
@@ -19,7 +19,7 @@ from ganger.domain.state.gpu.demand_classes import DemandClass, Head
 from ganger.domain.state.gpu.entity_lines import TIMESTAMP, EntityQueue
 from ganger.domain.state.state import State
 
-IsExcluded: TypeAlias = Callable[[Entity, DemandClass], bool]
+type IsExcluded = Callable[[Entity, DemandClass], bool]
 """Whether an entity need not be looked at, and neither the later entities of its class and
 `QueuePartition`.
 """

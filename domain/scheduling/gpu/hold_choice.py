@@ -99,7 +99,7 @@ class HoldCandidate:
 
     def copy_with_new_forecast(
         self, forecast: Forecast, kept: Sequence[NodeReservation]
-    ) -> "HoldCandidate | None":
+    ) -> HoldCandidate | None:
         """Return a copy that uses a new forecast; None if the gang's Pod shapes may have changed."""
         if self._config is not forecast.state.config or not self._has_stable_shapes():
             return None

@@ -230,7 +230,7 @@ def explain_no_hold(state: State, entity: Entity, now: int, like: Entity | None 
     )
 
 
-def _hold_review_valid_at(state: State, now: int) -> "_HoldReview":
+def _hold_review_valid_at(state: State, now: int) -> _HoldReview:
     """Return the cached `_HoldReview` for `now`, made at the latest event or expired timer."""
     stamp = state.position, state.queue.newest_version
     reviews = state.cached(_hold_review_valid_at, stamp, lambda: [_HoldReview(state, state.at)])

@@ -15,7 +15,7 @@ from bisect import bisect_left
 from collections.abc import Iterable, Iterator
 from heapq import heappop, heappush
 from operator import itemgetter
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from ganger.domain.kube.policy import FAIR
 from ganger.domain.queue.queue import Entity, SortKey
@@ -30,7 +30,7 @@ _EXPECTED, _SHORT, _HOLDS, _UNRESERVED = range(4)
 _Age = tuple[int, bool, int, int]
 """Priority and shortness as in a SortKey, so that only equals are compared; then timestamp and arrival."""
 
-LazyBucket: TypeAlias = tuple[SortKey, Iterator[tuple[SortKey, str]]]
+type LazyBucket = tuple[SortKey, Iterator[tuple[SortKey, str]]]
 """Entities of one namespace in their order, and a key that none of them goes before."""
 
 

@@ -22,7 +22,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from itertools import accumulate, compress
 from operator import add, sub
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 import numpy as np
 
@@ -30,7 +30,7 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import PODS
 from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.filter import feasible_nodes
-from ganger.domain.nodes.node_columns import AmountArray, amount_array
+from ganger.domain.nodes.node_columns import AmountArray, amount_array, stack_amounts
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.objects import Group, SchedulingSpec
 from ganger.domain.scheduling.group_to_try import GroupToTry
@@ -40,7 +40,7 @@ from ganger.domain.scheduling.victims import DisruptionUnit, budget_allowances, 
 from ganger.domain.state.gpu.minimum import irreplaceable_members
 from ganger.domain.state.state import State
 
-EvictionTally: TypeAlias = Counter[tuple[str, str]]
+EvictionTally = Counter[tuple[str, str]]
 """How many Pods are evicted, by `("budget", key)` and `("group", key)`. `("needed", root)` counts the members
 without which a gang cannot go on."""
 
@@ -202,9 +202,9 @@ class VictimCosts:
         return sorted(map(self.units.__getitem__, victims), key=DisruptionUnit.importance_key)
 
 
-ResourceAmounts: TypeAlias = Sequence[int]
+ResourceAmounts = Sequence[int]
 """An amount for each resource that the preemptor requests."""
-FreeByRow: TypeAlias = dict[int, ResourceAmounts]
+FreeByRow = dict[int, ResourceAmounts]
 """The free amounts on the nodes that have changed, by row."""
 
 
@@ -247,7 +247,7 @@ class FreeResources:
         sizes = [len(unit.pods) for unit in costs.units]
         examples = {pod.spec: pod for pod in pods}
         numbers = {spec: number for number, spec in enumerate(examples)}
-        by_spec = np.array(
+        by_spec = stack_amounts(
             [usage.usage_per_pod(costs.state.shape_of(pod))[columns] for pod in examples.values()]
         )
         self._back: AmountArray = by_spec[[numbers[pod.spec] for pod in pods]]
@@ -266,7 +266,7 @@ class FreeResources:
             back = self._given_back[unit] = {}
             pods = slice(*self._first_pod[unit : unit + 2])
             for row, amounts in zip(self._row[pods].tolist(), self._back[pods].tolist(), strict=True):
-                back[row] = list(map(add, back[row], amounts)) if row in back else amounts
+                back[row] = list(map(add, back[row], amounts, strict=False)) if row in back else amounts
         return back
 
     def units_on(self, row: int) -> list[int]:
@@ -286,7 +286,7 @@ class FreeResources:
         for unit in units:
             for row, amounts in self.freed_by_evicting_unit(unit).items():
                 before = changed.get(row) or free.get(row) or self.free[row]
-                changed[row] = list(map(add if evicted else sub, before, amounts))
+                changed[row] = list(map(add if evicted else sub, before, amounts, strict=False))
         return changed
 
     def count_gained_pods(self, demand: PodDemand, free: FreeByRow, changed: FreeByRow) -> int:
@@ -482,13 +482,13 @@ class VictimPlanner:
         units = [unit for unit in resources.units_on(row) if unit in pool and unit not in plan.victims]
         back = [resources.freed_by_evicting_unit(unit)[row] for unit in units]
         all_free = map(sum, zip(plan.free.get(row) or resources.free[row], *back, strict=True))
-        slack = list(map(sub, all_free, demand.amounts))
+        slack = list(map(sub, all_free, demand.amounts, strict=False))
         if not units or min(compress(slack, demand.amounts)) < 0:
             return None
         # Start with all units evicted, and spare each unit that the slack allows, the most costly first.
         needed = []
         for unit in costs.most_costly_first(units, plan.tally):
-            left = list(map(sub, slack, resources.freed_by_evicting_unit(unit)[row]))
+            left = list(map(sub, slack, resources.freed_by_evicting_unit(unit)[row], strict=False))
             if min(compress(left, demand.amounts)) < 0:
                 needed.append(unit)
             else:

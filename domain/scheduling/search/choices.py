@@ -48,12 +48,12 @@ class _Neighbours(NamedTuple):
 
     nodes: Mask
     widest: tuple[GroupInArea, ...]
-    confined: "tuple[_Neighbours, ...]" = ()
+    confined: tuple[_Neighbours, ...] = ()
 
     def all_groups(self) -> list[GroupInArea]:
         return [*(group for each in self.confined for group in each.all_groups()), *self.widest]
 
-    def joined_with(self, earlier: "_Neighbours") -> "_Neighbours":
+    def joined_with(self, earlier: _Neighbours) -> _Neighbours:
         nodes = self.nodes | earlier.nodes
         if len(earlier.widest[0].area.path) > len(self.widest[-1].area.path):
             return _Neighbours(nodes, self.widest, (*self.confined, earlier))

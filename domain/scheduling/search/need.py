@@ -31,7 +31,7 @@ class PlacementNeed(NamedTuple):
     needed: int
     members: tuple[Member, ...] = ()
     required: frozenset[str] = frozenset()
-    children: "tuple[PlacementNeed, ...]" = ()
+    children: tuple[PlacementNeed, ...] = ()
     key: str | None = None
     running: tuple[RunningMember, ...] = ()
     is_leaf: bool = True
@@ -45,21 +45,21 @@ class PlacementNeed(NamedTuple):
         """Whether the group has its minimum without a further Pod."""
         return self.needed <= sum(child.is_met for child in self.children)
 
-    def without_claims(self) -> "PlacementNeed":
+    def without_claims(self) -> PlacementNeed:
         """Return a copy that ignores volumes and devices. If it cannot fit, neither can the original."""
         members = tuple((pod, shape.without_claims) for pod, shape in self.members)
         return self._replace(
             members=members, children=tuple(map(PlacementNeed.without_claims, self.children))
         )
 
-    def with_all_members(self) -> "PlacementNeed":
+    def with_all_members(self) -> PlacementNeed:
         """Return a copy in which each PodGroup needs all its pending Pods."""
         return self._replace(
             needed=max(self.needed, len(self.members)),
             children=tuple(child.with_all_members() for child in self.children),
         )
 
-    def with_highest_priorities(self) -> "PlacementNeed":
+    def with_highest_priorities(self) -> PlacementNeed:
         """Return a copy in which each PodGroup's minimum is made of its Pods with the highest priorities."""
         if not self.is_leaf:
             return self._replace(children=tuple(child.with_highest_priorities() for child in self.children))
@@ -74,13 +74,13 @@ class PlacementNeed(NamedTuple):
             required=self.required.union(pod.key for pod in others if pod.spec.priority > lowest),
         )
 
-    def with_one_more_pod(self) -> "PlacementNeed":
+    def with_one_more_pod(self) -> PlacementNeed:
         """Return the need itself or, if it is met, what must fit to bind any further Pod."""
         if not self.is_met:
             return self
         return self._replace(needed=1, children=tuple(child.with_one_more_pod() for child in self.children))
 
-    def self_and_descendants(self) -> "Iterator[PlacementNeed]":
+    def self_and_descendants(self) -> Iterator[PlacementNeed]:
         yield self
         for child in self.children:
             yield from child.self_and_descendants()

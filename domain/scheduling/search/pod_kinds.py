@@ -138,7 +138,7 @@ class PodKinds:
         free_gpus = sum(map(usage.free, sorted(gpus)), usage.columns.has_gpus.astype(np.int64))
         self.preference: Rows = np.unique(free_gpus, return_inverse=True)[1]
 
-    def beside(self, placed: Sequence[tuple[Member, int]]) -> "PodKinds":
+    def beside(self, placed: Sequence[tuple[Member, int]]) -> PodKinds:
         """Return a copy in which these Pods take up their nodes."""
         other = copy(self)
         other.free, other.nodes = self.free.copy(), self.nodes.copy()

@@ -78,7 +78,7 @@ def fractional_packing(supply: Supply, wanted: Sequence[int], steps: Steps) -> l
         highest = max(exact_prices)
         prices = [max(each, 0) * _HIGHEST_PRICE // highest for each in exact_prices]
         lines, room = dearest_assignment(prices)
-        if sum(map(mul, prices, room)) < sum(map(mul, prices, wanted)):
+        if sum(map(mul, prices, room, strict=True)) < sum(map(mul, prices, wanted, strict=False)):
             return None  # the Pods cost more than any assignment has room for
         # How much weight of each assignment in the mix the new one would replace, if it had all nodes.
         replaced = _times(inverse, room)
@@ -96,4 +96,4 @@ def fractional_packing(supply: Supply, wanted: Sequence[int], steps: Steps) -> l
 
 
 def _times(matrix: Sequence[Sequence[int]], vector: Sequence[int]) -> list[int]:
-    return [sum(map(mul, line, vector)) for line in matrix]
+    return [sum(map(mul, line, vector, strict=True)) for line in matrix]

@@ -4,7 +4,7 @@ Source: kube-scheduler 1.37, PreBind.
 """
 
 from collections.abc import Callable, Mapping
-from typing import Any, Final, NamedTuple, TypeAlias, assert_never
+from typing import Any, Final, NamedTuple, assert_never
 
 import msgspec
 
@@ -97,7 +97,7 @@ def _append_if_missing(parent: dict[str, Any], field: str, item: object) -> None
 # and withdraws the choice.
 
 
-_Manifest: TypeAlias = dict[str, Any]
+_Manifest = dict[str, Any]
 
 
 def reapply_unconfirmed_choice(kind: str, stored: StoredObject, chosen: bytes) -> None:

@@ -26,7 +26,7 @@ class ClaimIndex:
         self._named_by: dict[str, tuple[str, ...]] = {}
         self._pending: dict[str, dict[str, None]] = {}
 
-    def copy(self) -> "ClaimIndex":
+    def copy(self) -> ClaimIndex:
         other = ClaimIndex(self.cluster.volumes.copy(), self.cluster.devices.copy())
         other._pods_on.update((node, pods.copy()) for node, pods in self._pods_on.items())
         other._users.update((claim, pods.copy()) for claim, pods in self._users.items())

@@ -49,7 +49,7 @@ class GpuClaims:
         self.users: dict[str, set[str]] = {}
         """The keys of the Pods that name each claim."""
 
-    def copy(self) -> "GpuClaims":
+    def copy(self) -> GpuClaims:
         other = copy(self)
         other.pods, other.users = self.pods.copy(), {key: pods.copy() for key, pods in self.users.items()}
         return other

@@ -23,7 +23,7 @@ class Backlog:
         self.refused = RefusedEntities()
         """The ungated entities whose last attempt found that they do not fit, or not yet."""
 
-    def copy(self) -> "Backlog":
+    def copy(self) -> Backlog:
         other = Backlog()
         other.ungated, other.classes = self.ungated.copy(), self.classes.copy()
         other.without_demand, other.refused = self.without_demand.copy(), self.refused.copy()

@@ -15,7 +15,7 @@ read in the order of the queue without a look at the demands that come later.
 from bisect import bisect_left, insort
 from collections.abc import Callable, Iterator
 from heapq import heappop, heappush
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -28,7 +28,7 @@ from ganger.domain.state.gpu.entity_lines import EntityQueue
 
 _ROUNDED: Final = (CPU, MEMORY, EPHEMERAL_STORAGE)
 
-Head: TypeAlias = tuple[SortKey, str, MinimumDemand]
+Head = tuple[SortKey, str, MinimumDemand]
 """The first entry of a bucket, and the demand of that bucket."""
 
 
@@ -53,7 +53,7 @@ class DemandClass:
         self.heads: dict[QueuePartition, list[Head]] = {}
         """The heads of each part's buckets, in the order of the queue."""
 
-    def copy(self) -> "DemandClass":
+    def copy(self) -> DemandClass:
         other = DemandClass(self.rounded)
         for demand, lines in self.lines.items():
             other.lines[demand] = {part: line.copy() for part, line in lines.items()}
@@ -149,7 +149,7 @@ class DemandClasses:
         self._filed_under: dict[str, tuple[MinimumDemand, SortKey, MinimumDemand]] = {}
         """By name: the rounded demand, the order and the exact demand that `add` has used."""
 
-    def copy(self) -> "DemandClasses":
+    def copy(self) -> DemandClasses:
         other = DemandClasses()
         other.by_rounded = {rounded: of_class.copy() for rounded, of_class in self.by_rounded.items()}
         other._filed_under = self._filed_under.copy()

@@ -1,7 +1,7 @@
 """Lines of waiting entities in the order of the queue, by demand or by namespace. `backlog` fills them."""
 
 from bisect import bisect_left, insort
-from typing import Final, Generic, Self, TypeAlias, TypeVar
+from typing import Final, Self
 
 from ganger.domain.queue.minimum_demand import MinimumDemand
 from ganger.domain.queue.queue import SortKey
@@ -9,18 +9,16 @@ from ganger.domain.queue.queue import SortKey
 TIMESTAMP: Final = 3
 NAMESPACE: Final = 5
 """Indexes in a SortKey. The policy compares slices of it: `key[:TIMESTAMP]` is the rank without the age."""
-EntityQueue: TypeAlias = list[tuple[SortKey, str]]
+type EntityQueue = list[tuple[SortKey, str]]
 """Names of entities, in the order in which they are tried."""
 
-_Line = TypeVar("_Line")
 
-
-class _SortedLines(Generic[_Line]):
+class _SortedLines[Line]:
     """Sorted, non-empty lists of entities. Each entity is in at most one of them."""
 
     def __init__(self) -> None:
-        self.lines: dict[_Line, EntityQueue] = {}
-        self._filed_under: dict[str, tuple[_Line, SortKey]] = {}
+        self.lines: dict[Line, EntityQueue] = {}
+        self._filed_under: dict[str, tuple[Line, SortKey]] = {}
 
     def copy(self) -> Self:
         other = type(self)()
@@ -28,7 +26,7 @@ class _SortedLines(Generic[_Line]):
         other._filed_under = self._filed_under.copy()
         return other
 
-    def add(self, name: str, order: SortKey, key: _Line) -> None:
+    def add(self, name: str, order: SortKey, key: Line) -> None:
         self._filed_under[name] = key, order
         insort(self.lines.setdefault(key, []), (order, name))
 

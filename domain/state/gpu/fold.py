@@ -6,7 +6,7 @@ Holds are folded here, and `scheduling/gpu/holds` decides them.
 """
 
 from collections.abc import Callable, Mapping
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from msgspec import UNSET
 from msgspec.structs import replace
@@ -43,7 +43,7 @@ def _apply_nodes_held(state: State, held: ev.NodesHeld, _: int, at: int) -> None
         gpu.holds[held.entity] = replace(hold, room=held.room)
 
 
-Reducer: TypeAlias = Callable[[State, Any, int, int], None]
+type Reducer = Callable[[State, Any, int, int], None]
 """Called with State, payload, position and time."""
 
 REDUCERS: Final[Mapping[type[ev.Fact], Reducer]] = {

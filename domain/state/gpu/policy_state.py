@@ -126,7 +126,7 @@ class GpuPolicyState:
         """The index that the queue must keep up to date; None if the policy does not decide here."""
         return None if self.policy is None else self.backlog
 
-    def copy(self) -> "GpuPolicyState":
+    def copy(self) -> GpuPolicyState:
         other = copy(self)
         for name, value in vars(self).items():
             if isinstance(value, dict):
@@ -299,9 +299,9 @@ class Setbacks(msgspec.Struct, array_like=True):
             *(refusal.backoff_end_us for refusal in refusals),
         ]
 
-    def copy(self) -> "Setbacks":
+    def copy(self) -> Setbacks:
         return Setbacks(*map(dict, msgspec.structs.astuple(self)))
 
-    def sorted_copy(self) -> "Setbacks":
+    def sorted_copy(self) -> Setbacks:
         """Return a copy for a snapshot, whose bytes must not depend on the order in which things failed."""
         return Setbacks(*(dict(sorted(records.items())) for records in msgspec.structs.astuple(self)))

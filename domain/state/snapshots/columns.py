@@ -20,7 +20,7 @@ group and by node without a look at any Pod (`State.load_pods`).
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import chain, count, islice, pairwise
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 import msgspec
 import numpy as np
@@ -42,22 +42,20 @@ from ganger.domain.objects import (
     TopologyDomainRequest,
 )
 
-T = TypeVar("T")
-
 _NUMBER: Final = np.dtype("<i8")
 _INDEX: Final = np.dtype("<i4")
 _NO_UID: Final = bytes(16)
 _UID: Final = np.dtype((np.void, len(_NO_UID)))
 
 
-class DictionaryColumn(msgspec.Struct, Generic[T], array_like=True, gc=False):
+class DictionaryColumn[T](msgspec.Struct, array_like=True, gc=False):
     """A dictionary-encoded column: the distinct values, and for each row the index of its value."""
 
     values: list[T]
     packed: bytes
 
     @classmethod
-    def of(cls, column: Iterable[T]) -> "DictionaryColumn[T]":
+    def of(cls, column: Iterable[T]) -> DictionaryColumn[T]:
         if isinstance(column, list) and (
             not column or (column[0] is column[-1] and column.count(column[0]) == len(column))
         ):
@@ -97,14 +95,14 @@ class IntegerColumn(msgspec.Struct, array_like=True, gc=False):
     packed: bytes
 
     @classmethod
-    def of(cls, column: Sequence[int]) -> "IntegerColumn":
+    def of(cls, column: Sequence[int]) -> IntegerColumn:
         return cls(np.fromiter(column, dtype=_NUMBER, count=len(column)).tobytes())
 
     def read(self) -> list[int]:
         numbers: list[int] = np.frombuffer(self.packed, dtype=_NUMBER).tolist()
         return numbers
 
-    def read_sharing_with(self, other: "IntegerColumn", read: list[int]) -> list[int]:
+    def read_sharing_with(self, other: IntegerColumn, read: list[int]) -> list[int]:
         """Decode the column, reusing another decoded column's int objects where they are equal.
 
         That saves memory: for an unchanged Pod, `arrival`, `manifest` and `revision` are the same log
@@ -123,7 +121,7 @@ class UidColumn(msgspec.Struct, array_like=True, gc=False):
     texts: dict[int, str]
 
     @classmethod
-    def of(cls, column: Sequence[PackedUid]) -> "UidColumn":
+    def of(cls, column: Sequence[PackedUid]) -> UidColumn:
         texts = {record: uid for record, uid in enumerate(column) if isinstance(uid, str)}
         return cls(b"".join(_NO_UID if isinstance(uid, str) else uid for uid in column), texts)
 
@@ -149,7 +147,7 @@ class SpecColumns(msgspec.Struct, array_like=True, gc=False):
     label_counts: DictionaryColumn[int]
 
     @classmethod
-    def of(cls, specs: Sequence[SchedulingSpec]) -> "SpecColumns":
+    def of(cls, specs: Sequence[SchedulingSpec]) -> SpecColumns:
         labels = [spec.peer.labels for spec in specs]
         return cls(
             DictionaryColumn.of(_spec_with_labels(spec, ()) for spec in specs),
@@ -190,7 +188,7 @@ class PodColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
     exceptions: DictionaryColumn[RarePodFields]
 
     @classmethod
-    def of(cls, pods: Sequence[Pod]) -> "PodColumns":
+    def of(cls, pods: Sequence[Pod]) -> PodColumns:
         return cls(
             keys=[pod.key for pod in pods],
             uids=UidColumn.of([pod.kept_uid for pod in pods]),
@@ -261,7 +259,7 @@ class GroupColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
     task_minimums: DictionaryColumn[tuple[tuple[str, int], ...]] | None = None
 
     @classmethod
-    def of(cls, groups: Sequence[Group]) -> "GroupColumns":
+    def of(cls, groups: Sequence[Group]) -> GroupColumns:
         return cls(
             keys=[group.key for group in groups],
             uids=UidColumn.of([group.kept_uid for group in groups]),
@@ -320,7 +318,7 @@ class GroupColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
         )
 
 
-def group_rows_by(rows: Rows, column: NDArray[Any], of: Sequence[T]) -> Iterator[tuple[int, list[T]]]:
+def group_rows_by[T](rows: Rows, column: NDArray[Any], of: Sequence[T]) -> Iterator[tuple[int, list[T]]]:
     """Group rows by their value in a column, and yield each group's first row and its items.
 
     The items are the elements of the sequence `of` at the group's rows, in row order.
@@ -342,8 +340,8 @@ def count_combinations(rows: Rows, *columns: NDArray[Any]) -> Iterator[tuple[int
     return zip(rows[firsts].tolist(), counts.tolist(), strict=True)
 
 
-def _build_records(record: Callable[..., T], *columns: list[Any]) -> list[T]:
+def _build_records[T](record: Callable[..., T], *columns: list[Any]) -> list[T]:
     """One record for each row of `columns`. Raises ValueError if these differ in length."""
     if len(set(map(len, columns))) > 1:
         raise ValueError("columns of one table differ in length")
-    return list(map(record, *columns))
+    return list(map(record, *columns, strict=False))

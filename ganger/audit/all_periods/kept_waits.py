@@ -23,7 +23,7 @@ class KeptWaits:
     It goes on from an `earlier` examination, so that periods before the time `needed_from` can be sketches.
     """
 
-    def __init__(self, final: Moment, earlier: "KeptWaits | None" = None, needed_from: int = 0) -> None:
+    def __init__(self, final: Moment, earlier: KeptWaits | None = None, needed_from: int = 0) -> None:
         self.lasting: Wait | None = None
         self.is_watched = False
         """While this is true, the wait that lasts has had no further turn that is final."""

@@ -9,7 +9,7 @@ show what that has changed, so only an edit of the job is a turn here.
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from operator import attrgetter
-from typing import Final, Generic, Protocol, Self, TypeVar
+from typing import Final, Protocol, Self
 
 from ganger.audit.periods.cutter import Cutter, JobTurns, OwnEvent
 from ganger.audit.periods.examination import Examination
@@ -46,7 +46,7 @@ class RejectedWait:
         ]
         return cls(rejections, JobTurns(sorted(events, key=attrgetter("position")), changes))
 
-    def split(self) -> list["RejectedWait"]:
+    def split(self) -> list[RejectedWait]:
         """Return the smallest parts whose examinations do not depend on each other."""
         parts: list[list[LoggedRejection]] = []
         for rejection in self.rejections:
@@ -71,11 +71,8 @@ class _HasExamination(Protocol):
     def found(self) -> Examination: ...
 
 
-_Examined = TypeVar("_Examined", bound=_HasExamination)
-
-
 @dataclass(frozen=True)
-class RejectionPass(Generic[_Examined]):
+class RejectionPass[Examined: _HasExamination]:
     """Goes through waits in the order of the log, while it `has_time`.
 
     `examine` uses the same `sweep`, and returns None for a rejection that cannot be examined. `outdated`
@@ -83,16 +80,16 @@ class RejectionPass(Generic[_Examined]):
     """
 
     sweep: Sweep
-    examine: Callable[[LoggedRejection], _Examined | None]
+    examine: Callable[[LoggedRejection], Examined | None]
     has_time: Callable[[], bool]
     outdated: BoundedStore[bool]
 
-    def examinations_of(self, waits: Iterable[RejectedWait]) -> Iterator[tuple[int, _Examined]]:
+    def examinations_of(self, waits: Iterable[RejectedWait]) -> Iterator[tuple[int, Examined]]:
         """Yield the position of each rejection with the examination that explains it."""
         cutters = {wait: Cutter(wait.turns) for wait in waits}
         steps = [(each, wait) for wait in cutters for each in wait.rejections]
         holds_until: dict[RejectedWait, int] = {}
-        latest: dict[RejectedWait, _Examined | None] = {}
+        latest: dict[RejectedWait, Examined | None] = {}
         followed_until = 0
         for rejection, wait in sorted(steps, key=lambda step: step[0].position):
             cutter, position, last = cutters[wait], rejection.position, wait.rejections[-1].position

@@ -34,7 +34,7 @@ class Blockers:
         """Return all subjects, the longest first. A named job was in the way all the time."""
         return list(dict.fromkeys((*self.named, *self.users)))
 
-    def merge(self, other: "Blockers") -> None:
+    def merge(self, other: Blockers) -> None:
         self.rivals.merge(other.rivals)
         self.named |= other.named
 

@@ -47,7 +47,7 @@ class Bookmarks:
     marks: list[Bookmark] = field(default_factory=list)
     ahead: dict[Moment, Examination] = field(default_factory=dict)
 
-    def before(self, time: int, final: Moment) -> "Bookmarks":
+    def before(self, time: int, final: Moment) -> Bookmarks:
         """Return those from which the parts that begin at a time or later are no sketches."""
         marks = [each for each in self.marks if each.parts[-1][0].now < time]
         return Bookmarks(final, marks, dict(self.ahead))

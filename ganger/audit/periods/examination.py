@@ -75,7 +75,7 @@ class Examination(NamedTuple):
     @classmethod
     def of_findings(
         cls, position: int, at: int, findings: Sequence[Finding], outlook: Outlook | None = Outlook.UNKNOWN
-    ) -> "Examination":
+    ) -> Examination:
         cause = findings[0]
         is_stuck = outlook is Outlook.STUCK
         return cls(
@@ -100,7 +100,7 @@ class Examination(NamedTuple):
         """Whether time alone can change the cause, as when a program is slow or a reservation expires."""
         return not self.needs_change or self.findings[0].has(Trait.BEHIND_OTHERS)
 
-    def has_cause_of(self, other: "Examination") -> bool:
+    def has_cause_of(self, other: Examination) -> bool:
         """Whether both have one cause and outlook. The figures may differ."""
         if self.cause_key == other.cause_key:
             return True

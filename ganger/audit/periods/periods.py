@@ -111,7 +111,7 @@ def periods_of_job(excerpt: Excerpt, history: ObjectLife, life: JobLife) -> JobP
     return periods_of_jobs([JobOutline(excerpt, history, life, changes, MAX_EXAMINED_WAITS)])[0]
 
 
-def periods_of_jobs(jobs: Sequence["JobOutline"]) -> list[JobPeriods]:
+def periods_of_jobs(jobs: Sequence[JobOutline]) -> list[JobPeriods]:
     """Return the periods of some jobs of one cluster. Their waits are examined in the order of the log."""
     sweep = Sweep(jobs[0].excerpt.cluster)
     parts = iter(cut_waits(sweep, (wait for job in jobs for wait in job.waits.values())))
@@ -225,7 +225,7 @@ class JobOutline:
             until = None if following is None else following.since
             yield Period(step.activity, position, step.since, until, ending=step.ending)
 
-    def _position_of(self, step: "_Step") -> int:
+    def _position_of(self, step: _Step) -> int:
         """Return the job's first event at a time, or for an ending its last; without one, the log's position.
 
         A rejection does not count. If the log has no event at that time, a later one has told of it.

@@ -144,7 +144,7 @@ def find_final_turns(
     return [each.has_final_turn for each in followers]
 
 
-def _fold_burst(sweep: Sweep, until: int, listeners: Sequence["_Follower"]) -> None:
+def _fold_burst(sweep: Sweep, until: int, listeners: Sequence[_Follower]) -> None:
     def follow(event: ev.Event) -> None:
         for each in listeners:
             each.follow(event)

@@ -7,7 +7,7 @@ another job was needless if the job did not get that node, or if as much capacit
 
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from typing import Final, TypeAlias
+from typing import Final
 
 from ganger.audit.story.past_job import PastJob
 from ganger.domain.kube.kinds import NODE
@@ -22,7 +22,7 @@ from ganger.why.doors.audit import Release
 _MAX_TESTS: Final = 24
 """Copies of the cluster that are checked for one wait."""
 
-Placement: TypeAlias = Mapping[str, Sequence[Pod]]
+Placement = Mapping[str, Sequence[Pod]]
 """By node, the Pods that a job has there, as they were just before its start. Empty if that is not known."""
 
 

@@ -111,7 +111,7 @@ class EventRun:
         self.payloads.append(payload)
         self.objects.append(about)
 
-    def merged_with(self, others: Sequence["EventRun"]) -> "EventRun":
+    def merged_with(self, others: Sequence[EventRun]) -> EventRun:
         every = [self, *others]
         return replace(
             self,

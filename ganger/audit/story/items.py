@@ -88,7 +88,7 @@ class StoryItem(JsonFields, msgspec.Struct, frozen=True, kw_only=True, rename="c
 
     @property
     def typed_lines(self) -> list[StoryLine]:
-        return list(map(StoryLine, self.kinds, self.facts))
+        return list(map(StoryLine, self.kinds, self.facts, strict=False))
 
 
 class StoryPage(ItemPage[StoryItem], msgspec.Struct, frozen=True, kw_only=True, tag=True, tag_field="kind"):

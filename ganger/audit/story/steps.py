@@ -36,7 +36,7 @@ class StoryStep:
     runs: list[EventRun]
     wait: StoryWait | None = None
     unrefused: list[StoryWait] = field(default_factory=list)
-    repeats: list["StoryStep"] = field(default_factory=list)
+    repeats: list[StoryStep] = field(default_factory=list)
     is_late: bool = False
 
     @property
@@ -51,7 +51,7 @@ class StoryStep:
         return [wait for each in self.rounds for wait in (each.wait, *each.unrefused) if wait is not None]
 
     @property
-    def rounds(self) -> list["StoryStep"]:
+    def rounds(self) -> list[StoryStep]:
         return [self, *self.repeats]
 
 

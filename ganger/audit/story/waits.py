@@ -46,8 +46,8 @@ class StoryWait:
     pending_pods: int = 0
     end: Moment | None = None
     ending: str = ""
-    previous: "StoryWait | None" = None
-    following: "StoryWait | None" = None
+    previous: StoryWait | None = None
+    following: StoryWait | None = None
 
     @property
     def cause(self) -> Finding | None:

@@ -15,7 +15,7 @@ from collections.abc import Callable
 from functools import reduce
 from operator import or_
 from types import GenericAlias, UnionType
-from typing import Annotated, Any, Final, TypeAlias, TypeVar, Union, get_args, get_origin
+from typing import Annotated, Any, Final, Union, get_args, get_origin
 
 from msgspec import UNSET, Struct, UnsetType, structs
 from pydantic import BaseModel, ConfigDict, Field, create_model, model_validator
@@ -23,8 +23,8 @@ from pydantic.alias_generators import to_camel
 
 _SHARED_MARK: Final = "shared"
 
-Shared: TypeAlias = Annotated[Any, _SHARED_MARK]
-Fields: TypeAlias = dict[str, Any]
+Shared = Annotated[Any, _SHARED_MARK]
+Fields = dict[str, Any]
 
 
 class ToolData(BaseModel):
@@ -51,12 +51,10 @@ class ToolData(BaseModel):
         return cls.fields_of(value) if isinstance(value, Struct) else value
 
 
-Model = TypeVar("Model", bound=ToolData)
-
 _VIEWS: Final[dict[type[Struct], type[ToolData]]] = {}
 
 
-def view_of(struct: type[Struct]) -> Callable[[type[Model]], type[Model]]:
+def view_of[Model: ToolData](struct: type[Struct]) -> Callable[[type[Model]], type[Model]]:
     """Make a model the view of `struct`. Raises TypeError if the struct lacks a `Shared` field."""
 
     def complete(model: type[Model]) -> type[Model]:

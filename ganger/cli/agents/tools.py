@@ -7,7 +7,7 @@ from bisect import bisect_left
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
-from typing import Annotated, Any, Final, NamedTuple, TypeAlias
+from typing import Annotated, Any, Final, NamedTuple
 
 from mcp.types import CallToolResult, TextContent
 from pydantic import Field
@@ -48,8 +48,8 @@ from ganger.tables.unsafe_characters import escape_unsafe_characters
 from ganger.whatif.deleted_jobs import parse_kind_to_delete
 from ganger.why.waiting.overview_items import UnstartedJob
 
-Answer: TypeAlias = dict[str, Any]
-NextPage: TypeAlias = Callable[[list[Answer]], str]
+Answer = dict[str, Any]
+NextPage = Callable[[list[Answer]], str]
 """The argument with which a tool goes on after these `items`; empty if no others follow."""
 
 _MIN_ENTRIES: Final = 3

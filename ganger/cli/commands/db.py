@@ -185,7 +185,7 @@ def upgrade(settings: Settings, schema_only: bool, timeout: float) -> int:
         return 1 if any(EventLog(store, name).read_harm() for name in names) else 0
 
 
-def _describe_version(version: "StoreVersion") -> str:
+def _describe_version(version: StoreVersion) -> str:
     from ganger.store.schema_revision import REVISION
 
     if version.unmet_requirement is not None:
@@ -197,7 +197,7 @@ def _describe_version(version: "StoreVersion") -> str:
     return "up to date" if version.revision == REVISION else _NEWER_BUT_USABLE
 
 
-def _print_requirements(version: "StoreVersion") -> None:
+def _print_requirements(version: StoreVersion) -> None:
     from ganger.cli.text.tables import print_table
 
     if not version.requirements:
@@ -208,7 +208,7 @@ def _print_requirements(version: "StoreVersion") -> None:
     print_table(["RELEASE", "NEEDED FOR"], rows)
 
 
-def _salvage_and_print_loss(log: "EventLog") -> "IntactPart | None":
+def _salvage_and_print_loss(log: EventLog) -> IntactPart | None:
     from ganger.domain.kube.times import rfc3339
     from ganger.exporting.salvage import find_intact_part
 
@@ -238,7 +238,7 @@ def _salvage_and_print_loss(log: "EventLog") -> "IntactPart | None":
     return part
 
 
-def _print_log_heads_table(saved: "Sequence[BackedUpCluster]") -> None:
+def _print_log_heads_table(saved: Sequence[BackedUpCluster]) -> None:
     if saved:
         rows = [[name, str(head.position), head.hash.hex()] for name, head in saved]
         from ganger.cli.text.tables import print_table
@@ -246,5 +246,5 @@ def _print_log_heads_table(saved: "Sequence[BackedUpCluster]") -> None:
         print_table(["CLUSTER", "POSITION", "HASH"], rows)
 
 
-def _cluster_count_text(saved: "Sequence[BackedUpCluster]") -> str:
+def _cluster_count_text(saved: Sequence[BackedUpCluster]) -> str:
     return "1 cluster" if len(saved) == 1 else f"{len(saved)} clusters"

@@ -83,7 +83,7 @@ def command(
         raise click.exceptions.Exit(2)
 
 
-def _disagreement_lines(disagreement: "SchedulerDisagreement") -> list[str]:
+def _disagreement_lines(disagreement: SchedulerDisagreement) -> list[str]:
     kinds = Counter(manifest["kind"] for manifest in disagreement.manifests)
     example = filter(None, (*(count_noun(number, kind) for kind, number in kinds.items()), disagreement.note))
     rows = [
@@ -100,7 +100,7 @@ def _disagreement_lines(disagreement: "SchedulerDisagreement") -> list[str]:
     return [replace_unsafe_characters(" ".join(line.splitlines())) for line in lines]
 
 
-def _format_as_yaml_list(disagreement: "SchedulerDisagreement") -> str:
+def _format_as_yaml_list(disagreement: SchedulerDisagreement) -> str:
     from ganger.tables.object_output import format_json_or_yaml
 
     comment = "".join(f"# {line}\n" for line in _disagreement_lines(disagreement))
@@ -109,7 +109,7 @@ def _format_as_yaml_list(disagreement: "SchedulerDisagreement") -> str:
     )
 
 
-def _print_omissions_and_hints(listing: "DisagreementList", output: str | None) -> None:
+def _print_omissions_and_hints(listing: DisagreementList, output: str | None) -> None:
     if not listing.items:
         print_note("No disagreements in what could be read." if listing.notes else "No disagreements.")
     elif output is None:

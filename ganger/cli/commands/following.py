@@ -11,7 +11,7 @@ import click
 from ganger.api.auth.server_options import NO_AUTH, ServerOptions
 from ganger.cli import options
 from ganger.cli.commands.serve import serve_options
-from ganger.cli.options import Command, RetentionParam
+from ganger.cli.options import RetentionParam
 from ganger.cli.stop_signals import Shutdown
 from ganger.questions.notes import print_logs_as_notes, print_note
 from ganger.questions.settings import Settings
@@ -81,7 +81,7 @@ _OPTIONS = (
 )
 
 
-def recording_options(command: Command) -> Command:
+def recording_options[Command: Callable[..., object]](command: Command) -> Command:
     """Add the options shared by `ganger record` and `ganger schedule`, except the kubeconfig ones."""
     command = serve_options(command)
     for option in reversed(_OPTIONS):
@@ -91,12 +91,12 @@ def recording_options(command: Command) -> Command:
 
 def run_recorder_until_signal(
     settings: Settings,
-    doing: "Callable[[Cluster], str]",
-    begin: "Callable[[Cluster, ApiClient, Keep], RecorderOrScheduler]",
+    doing: Callable[[Cluster], str],
+    begin: Callable[[Cluster, ApiClient, Keep], RecorderOrScheduler],
     *,
     context: str | None,
     kubeconfig: Path | None,
-    keep: "Keep",
+    keep: Keep,
     metrics_port: int | None,
     metrics_host: str,
     metrics_namespaces: bool,

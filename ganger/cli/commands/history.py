@@ -82,7 +82,7 @@ def command(
             _print_entries(questions.history(target, question), output)
 
 
-def _print_story(job: Ref, page: "StoryPage", output: str | None) -> None:
+def _print_story(job: Ref, page: StoryPage, output: str | None) -> None:
     from ganger.cli.text.history import render_story
 
     if output == "json":

@@ -260,7 +260,7 @@ def _export_whole_log(settings: Settings, file: Path | None) -> LogHead:
         return export_log(log, out, progress=lambda done: bar(done, newest.position))
 
 
-def _parse_export_range(cluster: "Cluster", since: str | None, until: str | None) -> tuple[int, int | None]:
+def _parse_export_range(cluster: Cluster, since: str | None, until: str | None) -> tuple[int, int | None]:
     """Return the log positions (exclusive start, inclusive end or None), aligned to whole batches."""
     from ganger.exporting.log_window import align_range_to_batches
     from ganger.exporting.window_edges import window_edge_warnings
@@ -280,7 +280,7 @@ def _parse_export_range(cluster: "Cluster", since: str | None, until: str | None
 
 
 def _export_range(
-    cluster: "Cluster", file: Path | None, begin: int, end: int | None, codebook: "Codebook | None"
+    cluster: Cluster, file: Path | None, begin: int, end: int | None, codebook: Codebook | None
 ) -> LogHead:
     """Export a range of log positions, redacted if there is a `codebook`; return the export's head."""
     from tempfile import TemporaryFile
@@ -319,7 +319,7 @@ def _export_range(
 
 
 def _export_from_server(
-    url: str, name: str, file: Path | None, period: PeriodQuery, codebook: "Codebook | None"
+    url: str, name: str, file: Path | None, period: PeriodQuery, codebook: Codebook | None
 ) -> LogHead:
     """Download a server's log. Any redaction is done locally, so that the server never sees the key.
 
@@ -359,7 +359,7 @@ def _export_from_server(
             return _export_range(cluster, file, begin, end, codebook)
 
 
-def _load_codebook(path: Path | None) -> "Codebook":
+def _load_codebook(path: Path | None) -> Codebook:
     from ganger.cli.redaction_key import Codebook
 
     return Codebook.empty(path) if path is None else Codebook.read(path)

@@ -48,7 +48,7 @@ def command(settings: Settings, server: str | None, namespace: str) -> None:
         ending.wait()
 
 
-def _serve_mcp(source: "ServedSource", namespace: str, ending: Shutdown) -> None:
+def _serve_mcp(source: ServedSource, namespace: str, ending: Shutdown) -> None:
     """Run the MCP server. It needs a daemon thread: the SDK cannot be stopped while it waits for input."""
     try:
         from ganger.cli.agents.server import AgentServer

@@ -45,7 +45,7 @@ class FactorParam(click.ParamType[Fraction]):
 class _GoalParam(click.ParamType["WaitGoal"]):
     name = "FIGURE=TIME"
 
-    def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> "WaitGoal":
+    def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> WaitGoal:
         from ganger.plan.goal import GOAL_FIGURES, WaitGoal
 
         figure, _, length = value.partition("=")
@@ -123,7 +123,7 @@ def command(
     nodes: tuple[int, ...],
     node: dict[str, str] | None,
     like: str | None,
-    goal: "WaitGoal | None",
+    goal: WaitGoal | None,
     since: str | None,
     until: str | None,
     speedup: Fraction,
@@ -251,8 +251,8 @@ def _settings_with_kube_context(
 
 
 def _reference_setup_if_recorded(
-    load: "Load", store_config: "SchedulerConfigured | None", *, has_own_nodes: bool
-) -> "UnchangedCluster | None":
+    load: Load, store_config: SchedulerConfigured | None, *, has_own_nodes: bool
+) -> UnchangedCluster | None:
     """Return the jobs, nodes and policy as recorded, to compare simulated with real waits; else None."""
     from ganger.plan.plan import UnchangedCluster
 
@@ -261,7 +261,7 @@ def _reference_setup_if_recorded(
     return None
 
 
-def _write_chart(plan: "CapacityPlan", goal: "WaitGoal | None", chart: Path) -> None:
+def _write_chart(plan: CapacityPlan, goal: WaitGoal | None, chart: Path) -> None:
     from ganger.api.pages.plan_chart import render_plan_chart
     from ganger.cli.atomic_write import write_atomically
     from ganger.cli.file_kinds import CHART
@@ -277,12 +277,12 @@ def _reject_option_conflict(one: dict[str, object], others: dict[str, object]) -
 
 
 def _prepare_simulation_runs(
-    load: "Load",
+    load: Load,
     queues: tuple[str, ...],
     policies: list[str],
     store_policy: str | None,
     nodes: tuple[int, bool],
-) -> "tuple[dict[str | None, Load], RunName, list[tuple[str, str | None]]]":
+) -> tuple[dict[str | None, Load], RunName, list[tuple[str, str | None]]]:
     """Return the simulation input per queue set, the baseline run, and the (policy, queues) pairs to run.
 
     The baseline uses the store's policy and queues. Without a store it uses the first policy, and the trace's
@@ -313,21 +313,21 @@ def _check_chart_file(chart: Path, *, inputs: tuple[str, ...]) -> None:
         raise CannotDo(f"--chart {chart}: the folder {chart.parent} does not exist")
 
 
-def _resolve_policy_config(name: str) -> "SchedulerConfigured":
+def _resolve_policy_config(name: str) -> SchedulerConfigured:
     if name not in POLICIES and not Path(name).exists():
         raise CannotDo(f"--policy {name!r} must be {GPU}, {KUBE_SCHEDULER} or a file that exists")
     return default_policy_config(name) if name in POLICIES else read_scheduler_config(name)
 
 
-def _policy_label(config: "SchedulerConfigured") -> str:
+def _policy_label(config: SchedulerConfigured) -> str:
     return (
         config.policy if config == default_policy_config(config.policy) else f"{config.policy}, as configured"
     )
 
 
 def _add_nodes_if_trace_has_none(
-    load: "Load", node: dict[str, str] | None, nodes: tuple[int, ...], goal: "WaitGoal | None"
-) -> "Load":
+    load: Load, node: dict[str, str] | None, nodes: tuple[int, ...], goal: WaitGoal | None
+) -> Load:
     from ganger.plan.node_pool import with_generated_nodes
 
     if load.nodes and node is not None:
@@ -347,9 +347,9 @@ def _read_jobs_nodes_and_config(
     settings: Settings,
     since: str | None,
     until: str | None,
-    configs: "Iterable[SchedulerConfigured]",
-    with_nodes: "Callable[[Load], Load]",
-) -> "tuple[Load, SchedulerConfigured | None]":
+    configs: Iterable[SchedulerConfigured],
+    with_nodes: Callable[[Load], Load],
+) -> tuple[Load, SchedulerConfigured | None]:
     """Return the jobs and nodes to simulate and, for a log, its scheduler configuration.
 
     Raises CannotDo if one of `configs` cannot run on the log.
@@ -396,7 +396,7 @@ def _read_jobs_nodes_and_config(
         )
 
 
-def _read_live_jobs_and_nodes(observed: ObservedCluster, settings: Settings, opened: ExitStack) -> "Load":
+def _read_live_jobs_and_nodes(observed: ObservedCluster, settings: Settings, opened: ExitStack) -> Load:
     from ganger.interpreting.workloads.read_scope import summarize_missing_rights
     from ganger.plan.saved_load import read_load_from_source
     from ganger.questions.observing import open_sources

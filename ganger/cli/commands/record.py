@@ -44,7 +44,7 @@ def command(
     if faults := list(gpu_resource_name_faults(names, "--gpu-resource")):
         raise click.UsageError("; ".join(map(str, faults)))
 
-    def create_recorder(cluster: "Cluster", client: "ApiClient", keep: "Keep") -> "RestartingRecorder":
+    def create_recorder(cluster: Cluster, client: ApiClient, keep: Keep) -> RestartingRecorder:
         from ganger.record.restarting_recorder import RestartingRecorder
 
         return RestartingRecorder(

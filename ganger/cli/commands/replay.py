@@ -96,7 +96,7 @@ def _replay_with_steps(
     output: str | None,
     *,
     against_current: bool,
-) -> "ReplayResult":
+) -> ReplayResult:
     from ganger.cli.source.backends import open_for_reading
     from ganger.questions.archives import rereadable_path
     from ganger.questions.replaying import start_replay
@@ -117,7 +117,7 @@ def _replay_with_steps(
         return replay.result()
 
 
-def _print_steps(steps: "Iterator[Step]", last_position: int, output: str | None) -> None:
+def _print_steps(steps: Iterator[Step], last_position: int, output: str | None) -> None:
     import msgspec
 
     from ganger.tables.step_rows import format_steps
@@ -137,7 +137,7 @@ def _print_steps(steps: "Iterator[Step]", last_position: int, output: str | None
         print_note("No steps found.")
 
 
-def _replay_with_progress(settings: Settings, until: str | None, *, against_current: bool) -> "ReplayResult":
+def _replay_with_progress(settings: Settings, until: str | None, *, against_current: bool) -> ReplayResult:
     from ganger.questions.open_cluster import open_log
     from ganger.replay.replay import replay
     from ganger.replay.snapshot_checker import snapshot_store_of

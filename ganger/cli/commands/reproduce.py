@@ -99,7 +99,7 @@ def _export_hint(settings: Settings, position: int, *, redact: bool) -> str:
     return f"To share the cause, export the log: `{hint_command(export)}`"
 
 
-def _print_summary(reproduction: "Reproduction") -> None:
+def _print_summary(reproduction: Reproduction) -> None:
     kinds = Counter(each["kind"] for each in reproduction.dump["items"])
     before = count_noun(reproduction.objects_before, "object")
     print_note(f"kept {kinds.total()} of {before}: {format_kind_counts(kinds)}")

@@ -49,7 +49,7 @@ def command(
     preempt_others: bool,
     single_zone_node_groups: bool,
     namespaces: tuple[str, ...],
-    config: "SchedulerConfigured | None",
+    config: SchedulerConfigured | None,
     **given: Any,
 ) -> None:
     """Schedule gangs in a real cluster: bind their Pods, and record the cluster.
@@ -70,11 +70,11 @@ def command(
     ):
         raise CannotDo(f"--name {name!r} must be a lowercase RFC 1123 subdomain, such as 'ganger'")
 
-    def name_in(cluster: "Cluster") -> str:
+    def name_in(cluster: Cluster) -> str:
         observed = cluster.state.observed
         return name or (observed.schedules[0] if observed and observed.schedules else _DEFAULT_NAME)
 
-    def create_replica(cluster: "Cluster", client: "ApiClient", keep: "Keep") -> "Replica":
+    def create_replica(cluster: Cluster, client: ApiClient, keep: Keep) -> Replica:
         from ganger.record.handover import SchedulerRole
         from ganger.schedule.scheduler import Replica
         from ganger.why.checks.runner import headline_text_for
@@ -90,7 +90,7 @@ def command(
             because=headline_text_for,
         )
 
-    def describe_activity(cluster: "Cluster") -> str:
+    def describe_activity(cluster: Cluster) -> str:
         from ganger.schedule.scheduler import NEW_LOG_POLICY
 
         policy_of_log = cluster.state.config.policy if cluster.position else NEW_LOG_POLICY

@@ -1,5 +1,6 @@
 """`ganger serve`, and the options of every command that serves."""
 
+from collections.abc import Callable
 from dataclasses import fields, replace
 from functools import wraps
 from pathlib import Path
@@ -9,7 +10,7 @@ import click
 
 from ganger.api.auth.server_options import KUBERNETES, ServerOptions
 from ganger.cli import options
-from ganger.cli.options import Command, pass_settings
+from ganger.cli.options import pass_settings
 from ganger.cli.stop_signals import signals_as_interrupt
 from ganger.questions.settings import DEFAULT_CLUSTER, ObservedCluster, Settings, is_store_file
 
@@ -56,7 +57,7 @@ _OPTIONS = (
 )
 
 
-def serve_options(command: Command) -> Command:
+def serve_options[Command: Callable[..., object]](command: Command) -> Command:
     """Add the HTTP server's options to a command, which gets them as a ServerOptions named `serving`.
 
     The command must declare `--context` and `--kubeconfig` itself: `--auth kubernetes` needs them.

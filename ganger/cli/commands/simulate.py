@@ -46,7 +46,7 @@ def command(
     nodes: int | None,
     node: dict[str, str] | None,
     speedup: int,
-    config: "SchedulerConfigured | None",
+    config: SchedulerConfigured | None,
 ) -> None:
     """Run a trace of jobs on a new simulated cluster, and keep its log in the store.
 
@@ -83,7 +83,7 @@ def command(
         print_note(f"Try: `ganger why {kind}/{name}{at}`, `ganger history {kind} {name}`, `ganger replay`")
 
 
-def _with_made_nodes(trace: "Trace", has: dict[str, str], count: int | None, speedup: int) -> "Trace":
+def _with_made_nodes(trace: Trace, has: dict[str, str], count: int | None, speedup: int) -> Trace:
     """Give a trace `count` nodes as `plan` makes them; by default enough for its peak demand."""
     from ganger.plan.load import load_of_trace
     from ganger.plan.node_pool import default_node_pool, nodes_with_resized_pool, with_generated_nodes

@@ -127,9 +127,9 @@ def _require_stored_cluster(settings: Settings) -> None:
 def _prepare_live_recorder(
     observed: ObservedCluster,
     namespaces: tuple[str, ...],
-    declarations: "Sequence[JobKind]",
+    declarations: Sequence[JobKind],
     opened: ExitStack,
-) -> "tuple[str, Recorder, str] | None":
+) -> tuple[str, Recorder, str] | None:
     """Return a temporary store's path, its recorder (not yet started) and the context's name.
 
     None if the user may not watch the Pods.

@@ -151,7 +151,7 @@ def _print_unstarted_jobs(
     return 1 if jobs.items or not jobs.has_read_pods else 0
 
 
-def _print_overview(settings: Settings, jobs: "UnstartedJobs", output: str | None) -> None:
+def _print_overview(settings: Settings, jobs: UnstartedJobs, output: str | None) -> None:
     from ganger.cli.text.overview import render_unstarted_jobs
 
     for sentence in staleness_notes(jobs.not_watched):

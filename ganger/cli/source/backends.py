@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 import click
 
@@ -17,8 +17,8 @@ if TYPE_CHECKING:
     from ganger.questions.local_questions import LocalQuestions
     from ganger.worker.cluster import Cluster
 
-Objects: TypeAlias = "LocalObjectReader | RemoteObjectReader"
-Questions: TypeAlias = "LocalQuestions | RemoteQuestions"
+type Objects = LocalObjectReader | RemoteObjectReader
+type Questions = LocalQuestions | RemoteQuestions
 
 
 @contextmanager
@@ -61,7 +61,7 @@ def open_question_backend(
 
 
 @contextmanager
-def open_for_reading(settings: Settings, *, writable: bool = False) -> Iterator["Cluster"]:
+def open_for_reading(settings: Settings, *, writable: bool = False) -> Iterator[Cluster]:
     """Do as `open_source`, for the options of the running command."""
     opened = open_source(settings, writable=writable, for_the_past=_asks_about_the_past())
     with opened as cluster, explaining_unknown_namespace(cluster):

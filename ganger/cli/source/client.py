@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from datetime import UTC, datetime
 from http import HTTPStatus
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from urllib.parse import SplitResult, quote, urlencode
 
 import msgspec
@@ -54,7 +54,6 @@ _JSON = "application/json"
 _TABLE = f"{_JSON};as=Table;v=v1;g=meta.k8s.io"
 _WARNING = re.compile(r'\d{3} \S+ "((?:[^"\\]|\\.)*)"')
 
-Body = TypeVar("Body")
 Query = Mapping[str, str | Sequence[str] | None]
 
 # The token is not an option, since other users of a machine can read a command line.
@@ -80,15 +79,15 @@ class Client:
         self._token = _authorization_headers(server)
         self.warnings: list[str] = []
 
-    def read(self, path: str, kind: type[Body], **query: str | None) -> Body:
+    def read[Body](self, path: str, kind: type[Body], **query: str | None) -> Body:
         """Send a GET, and return the response decoded as `kind`. Raises as `request`."""
         return self.request("GET", path, kind, query)
 
-    def read_table(self, path: str, **query: str | None) -> "ObjectTable":
+    def read_table(self, path: str, **query: str | None) -> ObjectTable:
         """The objects at `path` as the table that kubectl would print. Raises as `request`."""
         return self.request("GET", path, ObjectTable, query, accept=_TABLE)
 
-    def request(
+    def request[Body](
         self,
         method: str,
         path: str,
@@ -404,7 +403,7 @@ def _error_from_response(response: BaseHTTPResponse, content: bytes) -> FromServ
         status = json.loads(content)
         hint = f": set {TOKEN_ENV} to a valid one" if response.status == HTTPStatus.UNAUTHORIZED else ""
         return FromServer(status["reason"], status["message"] + hint)
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return FromServer(response.reason or "", f"the answer was {response.status} {response.reason}")
 
 

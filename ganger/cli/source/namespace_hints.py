@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 
 def print_namespace_hints(
-    source: "Cluster | Client",
+    source: Cluster | Client,
     namespace: str,
     find_results: Callable[[], Iterable[str]],
     *,
@@ -45,7 +45,7 @@ def print_namespace_hints(
 
 
 @contextmanager
-def explaining_unknown_namespace(source: "Cluster | Client") -> Iterator[None]:
+def explaining_unknown_namespace(source: Cluster | Client) -> Iterator[None]:
     """If an object is not found, and the command's `-n` is misspelt, make the error name the right one."""
     try:
         yield
@@ -67,7 +67,7 @@ def _describe_misspelling(namespace: str, meant: str) -> str:
     return f"namespace {namespace} is unknown; did you mean {meant}?"
 
 
-def _find_meant_namespace(source: "Cluster | Client", namespace: str, others: Collection[str]) -> str | None:
+def _find_meant_namespace(source: Cluster | Client, namespace: str, others: Collection[str]) -> str | None:
     """Return the namespace that was likely meant; None if `namespace` is known, or no name is near it."""
     from ganger.worker.cluster import Cluster
 
@@ -82,7 +82,7 @@ def _find_meant_namespace(source: "Cluster | Client", namespace: str, others: Co
     return nearest_name(namespace, {*known, *others})
 
 
-def _namespaces_of_cluster(cluster: "Cluster", asked: str) -> set[str]:
+def _namespaces_of_cluster(cluster: Cluster, asked: str) -> set[str]:
     """Return the namespaces that the cluster has now, and `asked` if it had that earlier."""
     from ganger.history.lookup.namespaces import current_namespaces, has_had_namespace
 
@@ -92,7 +92,7 @@ def _namespaces_of_cluster(cluster: "Cluster", asked: str) -> set[str]:
     return known
 
 
-def _namespaces_of_server(client: "Client", asked: str) -> set[str]:
+def _namespaces_of_server(client: Client, asked: str) -> set[str]:
     """Return the server's Namespaces. If they lack `asked`, add the namespaces that have had a job."""
     known = _names_if_allowed(client.namespace_names)
     if asked not in known:  # a simulated cluster needs no Namespace objects

@@ -90,7 +90,7 @@ class _ChunkReader(io.RawIOBase):
     def readable(self) -> bool:
         return True
 
-    def readinto(self, buffer: "WriteableBuffer", /) -> int:
+    def readinto(self, buffer: WriteableBuffer, /) -> int:
         if count := self._piece.readinto(buffer):
             return count
         self._piece = io.BytesIO(next(self._pieces, b""))

@@ -106,7 +106,7 @@ class RemoteQuestions:
             )
         return self._client.rejection_counts(query, seconds, by=by, limit=paging.limit)
 
-    def whatif(self, asked: "WhatIfOptions") -> WhatIf:
+    def whatif(self, asked: WhatIfOptions) -> WhatIf:
         changes = asked.changes.with_resolved_deletions(
             lambda target: resolve_name_on_server(self._client, target, Purpose.WHY, asked.at)
         )

@@ -97,7 +97,7 @@ class TextLines:
         else:
             self.add_with_prefix(_format_label(label), text, wraps=not self.screen.is_pipe)
 
-    def extend(self, other: "TextLines") -> None:
+    def extend(self, other: TextLines) -> None:
         self.lines += other.lines
 
     def text(self) -> Text:

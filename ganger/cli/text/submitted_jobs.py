@@ -3,7 +3,7 @@
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from itertools import groupby
 from operator import itemgetter
-from typing import Final, TypeAlias
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -20,7 +20,7 @@ from ganger.why.answer.headline import distinct_remedies, rival_jobs_caveat
 
 _MAX_REMEDIES: Final = 3
 
-_Row: TypeAlias = tuple[str, Cell]
+_Row = tuple[str, Cell]
 
 
 def overall_verdict_text(jobs: Sequence[SubmittedJob]) -> str:

@@ -21,7 +21,7 @@ def may_be_absent(log: EventLog, key: str, until: int | None, *, after_deletion:
 
 def find_declaration(
     log: EventLog, state: State, namespace: str | None, name: str, *, after_deletion: bool, search: bool
-) -> "GangDeclaration | None":
+) -> GangDeclaration | None:
     """Return the declaration of the job that stands for a gang; None if there is none, or the gang exists.
 
     With `after_deletion`, a job also stands for a deleted gang, if the job is newer or still wants the gang.
@@ -63,11 +63,11 @@ def _last_event_of_gang(log: EventLog, key: str, until: int | None) -> StoredEve
     return None
 
 
-def _preference(declaration: "GangDeclaration") -> tuple[bool, bool, str]:
+def _preference(declaration: GangDeclaration) -> tuple[bool, bool, str]:
     created = declaration.metadata.get("creationTimestamp") or ""
     return not declaration.repeats, declaration.end is None, created
 
 
-def _outlives(declaration: "GangDeclaration", last_of_gang: StoredEvent) -> bool:
+def _outlives(declaration: GangDeclaration, last_of_gang: StoredEvent) -> bool:
     is_newer = declaration.first.position > last_of_gang.position
     return not declaration.repeats and (is_newer or declaration.end is None)

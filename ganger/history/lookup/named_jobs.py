@@ -8,7 +8,6 @@ import shlex
 from collections.abc import Callable, Iterator, Sequence
 from difflib import get_close_matches
 from itertools import islice
-from typing import TypeAlias
 
 from ganger.advising.unread_kinds import describe_missing_rbac_rule, doubting_not_found, find_forbidden_kind
 from ganger.domain.errors import NotFound
@@ -43,7 +42,7 @@ from ganger.interpreting.workloads.undeclared_kinds import job_kinds_in
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
 
-NameMatch: TypeAlias = Ref | list[FoundObject]
+NameMatch = Ref | list[FoundObject]
 """A job, or else Pods and groups."""
 
 

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator, Sequence
 from difflib import get_close_matches
 from functools import cache
-from typing import Final, TypeVar
+from typing import Final
 
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP
@@ -28,8 +28,6 @@ from ganger.interpreting.workloads.jobs.owners import OwnerMetadata
 from ganger.interpreting.workloads.jobs.ownership import namespaces_in, ownership_index_for
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of, visible_records_of
-
-_Named = TypeVar("_Named", FoundObject, Ref)
 
 _SIMILARITY_CUTOFF: Final = 0.75
 _SHORT_NAME_CUTOFF: Final = 0.65
@@ -90,11 +88,13 @@ def objects_with_similar_name(state: State, text: str, sees: Callable[[str], boo
     return _drop_group_members(state, _filter_by_similar_name(candidates, text))[:MAX_CANDIDATES]
 
 
-def _filter_by_name_substring(candidates: Sequence[_Named], text: str) -> list[_Named]:
+def _filter_by_name_substring[Named: (FoundObject, Ref)](
+    candidates: Sequence[Named], text: str
+) -> list[Named]:
     return [each for each in candidates if text in each.key.rpartition("/")[2]]
 
 
-def _filter_by_similar_name(candidates: Sequence[_Named], text: str) -> list[_Named]:
+def _filter_by_similar_name[Named: (FoundObject, Ref)](candidates: Sequence[Named], text: str) -> list[Named]:
     """Return the candidates whose name, or a word in it, is nearly `text`."""
     words = {each: _name_variants(each) for each in candidates}
     cutoff = _SIMILARITY_CUTOFF if len(text) > 3 else _SHORT_NAME_CUTOFF

@@ -1,7 +1,7 @@
 """The forms in which a Python program can give an object: as plain data, or as a model."""
 
 from collections.abc import Mapping
-from typing import Any, Protocol, TypeAlias, runtime_checkable
+from typing import Any, Protocol, runtime_checkable
 
 
 @runtime_checkable
@@ -11,7 +11,7 @@ class ObjectModel(Protocol):
     def to_manifest(self) -> dict[str, Any]: ...
 
 
-ManifestOrModel: TypeAlias = Mapping[str, Any] | ObjectModel
+ManifestOrModel = Mapping[str, Any] | ObjectModel
 
 
 def as_manifest(given: ManifestOrModel) -> dict[str, Any]:

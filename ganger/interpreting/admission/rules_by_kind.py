@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping
 from functools import partial
 from itertools import chain
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 import msgspec
 from msgspec.structs import replace
@@ -36,7 +36,6 @@ from ganger.interpreting.admission.claims.checks import Faults
 from ganger.interpreting.admission.claims.other_writers import OtherObjects, preserve_controller_metadata
 from ganger.interpreting.admission.priority import Classes
 
-M = TypeVar("M", bound=Object)
 _Group = PodGroup | CompositePodGroup
 
 
@@ -52,7 +51,7 @@ def _no_defaults(made: Object) -> None:
     """Set no defaults: the hook for kinds that have none."""
 
 
-class KindRules(msgspec.Struct, Generic[M], frozen=True):
+class KindRules[M: Object](msgspec.Struct, frozen=True):
     """The functions that default, admit and validate the objects of one kind.
 
     On creation, `admit` runs with the PriorityClasses, and `admit_among` with access to other objects. On
@@ -111,7 +110,7 @@ def _admit_priority_class_update(known: Classes, priority_class: PriorityClass, 
     _admit_priority_class(known, priority_class)
 
 
-def _build_rules(
+def _build_rules[M: Object](
     kind: kinds.Kind,
     model: type[M],
     content: Callable[[M], Faults],

@@ -1,13 +1,13 @@
 """The containers of a Pod, and the sums of their requests and limits."""
 
 from collections.abc import Iterator, Mapping
-from typing import Any, Final, Literal, TypeAlias
+from typing import Any, Final, Literal
 
 from ganger.domain.kube.quantities import to_milli
 from ganger.domain.kube.resources import CPU, effective_requests
 
-Json: TypeAlias = Mapping[str, Any]
-Side: TypeAlias = Literal["requests", "limits"]
+Json = Mapping[str, Any]
+Side = Literal["requests", "limits"]
 
 SIDES: Final[tuple[Side, ...]] = ("requests", "limits")
 CONTAINER_FIELDS: Final = ("containers", "initContainers")

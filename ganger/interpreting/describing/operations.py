@@ -10,7 +10,7 @@ import enum
 import re
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 from ganger.domain.caches import cache_short_texts
 from ganger.domain.kube.taints import AUTOSCALER_TAINTS, NOT_READY_TAINTS
@@ -36,7 +36,6 @@ _POOL_KEYS: Final = (
 )
 """The labels that say which nodes are alike, the best first."""
 _TIME: Final = re.compile(r"[12]\d{9}(?:\d{3})*|\d{4}-?\d\d-?\d\d[T_]\d\d.*")
-_T = TypeVar("_T")
 
 
 class OutageStage(enum.Enum):
@@ -60,14 +59,14 @@ class _Joined:
         self.objects = {change.ref for change in changes}
         self.parts: list[_Joined] = []
 
-    def can_take(self, later: "_Joined") -> bool:
+    def can_take(self, later: _Joined) -> bool:
         """Whether `later` continues these changes. An object that changes again begins a new operation."""
         has_other_writer = self.writer and later.writer and self.writer != later.writer
         if has_other_writer or later.until - self.lead.at > LONGEST_US:
             return False
         return self.objects.isdisjoint(later.objects) or is_note(later.lead)
 
-    def take(self, later: "_Joined") -> None:
+    def take(self, later: _Joined) -> None:
         self.changes += later.changes
         self.writer = self.writer or later.writer
         self.until = max(self.until, later.until)
@@ -93,7 +92,7 @@ def join_changes(changes: Iterable[Change]) -> list[Operation]:
     return [each.to_operation() for each in sorted(joined, key=_first_position)]
 
 
-def grouped(items: Iterable[_T], key: Callable[[_T], Hashable]) -> list[list[_T]]:
+def grouped[T](items: Iterable[T], key: Callable[[T], Hashable]) -> list[list[T]]:
     """Group the items with equal keys, in the order of their first."""
     groups = defaultdict(list)
     for item in items:

@@ -2,7 +2,7 @@
 
 import enum
 from collections.abc import Hashable
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -17,7 +17,7 @@ class ListItem(NamedTuple):
     identity: tuple[tuple[str, str], ...]
 
 
-FieldPath: TypeAlias = tuple[str | ListItem, ...]
+FieldPath = tuple[str | ListItem, ...]
 DELETION_MARK: FieldPath = ("metadata", "deletionTimestamp")
 
 
@@ -79,7 +79,7 @@ class Change(msgspec.Struct, frozen=True, kw_only=True):
     """For a deleted node that is blamed: the taints that keep the job off the node which replaced it."""
     bad_conditions: tuple[str, ...] = ()
     """For an updated node that is blamed: the problems that it reports, such as `GpuUnhealthy=True`."""
-    meanwhile: "tuple[Change, ...]" = ()
+    meanwhile: tuple[Change, ...] = ()
     """For an updated node that is blamed: its other updates of that time."""
     last_run: Ref | None = None
     """The run from which a job differs."""

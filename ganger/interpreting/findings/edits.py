@@ -4,13 +4,13 @@ A kind that is only read is named with its API group, as in `Job.batch`.
 """
 
 from collections.abc import Callable
-from typing import Any, TypeAlias
+from typing import Any
 
 import msgspec
 
-Manifest: TypeAlias = dict[str, Any]
+Manifest = dict[str, Any]
 
-Rewrite: TypeAlias = Callable[[Manifest], object]
+Rewrite = Callable[[Manifest], object]
 """Changes a manifest in place. Other changes may have been made to it before."""
 
 
@@ -87,7 +87,7 @@ class Configure(msgspec.Struct, frozen=True):
     document: Manifest
 
 
-Edit: TypeAlias = (
+Edit = (
     PutObject
     | DeleteObject
     | ChangeObject

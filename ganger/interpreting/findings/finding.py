@@ -167,11 +167,11 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     commands: tuple[Command, ...] = ()
     proved: bool = False
     remains: Phrase = ()
-    remaining: "Finding | None" = None
+    remaining: Finding | None = None
     evicts: tuple[str, ...] = ()
     loses: tuple[Loss, ...] = ()
     gains: tuple[str, ...] = ()
-    parts: "tuple[Remedy, ...]" = ()
+    parts: tuple[Remedy, ...] = ()
     pods: tuple[str, ...] = ()
     stops_no_work: bool = False
     is_exact_repair: bool = False
@@ -195,12 +195,12 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
         if not self.phrase:
             msgspec.structs.force_setattr(self, "phrase", (self.action, *self.target, *self.follow_up))
 
-    def reworded(self, action: str, target: Phrase, follow_up: Phrase) -> "Remedy":
+    def reworded(self, action: str, target: Phrase, follow_up: Phrase) -> Remedy:
         """Return a copy whose phrase consists of these parts alone."""
         phrase = (action, *target, *follow_up)
         return msgspec.structs.replace(self, phrase=phrase, action=action, target=target, follow_up=follow_up)
 
-    def with_action(self, action: str) -> "Remedy":
+    def with_action(self, action: str) -> Remedy:
         """Return a copy with another action, which keeps the clauses that were added to the phrase."""
         phrase = tuple(action if part == self.action else part for part in self.phrase)
         return msgspec.structs.replace(self, phrase=phrase, action=action)
@@ -335,7 +335,7 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
             yield describe_shortage(self.shortage)
             yield from shortage_details(self.shortage)
 
-    def with_shortage(self, shortage: NodeShortage | QuotaShortage) -> "Finding":
+    def with_shortage(self, shortage: NodeShortage | QuotaShortage) -> Finding:
         """Return a copy that `shortage` explains. It is the summary, unless the job need only wait."""
         if isinstance(shortage, QuotaShortage):
             summary = describe_quota_shortage(shortage)
@@ -349,7 +349,7 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
         members = self.members if shortage.runs_in_turn else tuple(refs_in([summary]))
         return msgspec.structs.replace(counted, summary=summary, members=members)
 
-    def with_endless_jobs(self, endless: EndlessJobs | None) -> "Finding":
+    def with_endless_jobs(self, endless: EndlessJobs | None) -> Finding:
         """Return a copy that names the `endless` jobs, if any. Its shortage must be final."""
         if endless is None:
             return self
@@ -363,11 +363,11 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
         overtaking = [(self.overtaking,)] if self.overtaking else []
         return join_phrases((*standing, *self.facts, *overtaking), "; ")
 
-    def with_first_clauses(self, more: Iterable[Phrase]) -> "Finding":
+    def with_first_clauses(self, more: Iterable[Phrase]) -> Finding:
         """Return a copy with `more` ahead of its other clauses, where a short answer will not cut them."""
         return msgspec.structs.replace(self, clauses=(*more, *self.clauses))
 
-    def without_wait_remedy(self) -> "Finding":
+    def without_wait_remedy(self) -> Finding:
         kept = tuple(each for each in self.remedies if each.kind != Fix.WAIT_FOR_JOBS)
         return msgspec.structs.replace(self, remedies=kept)
 

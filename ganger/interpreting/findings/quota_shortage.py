@@ -83,7 +83,7 @@ class QuotaRow(msgspec.Struct, frozen=True, kw_only=True):
         amounts = [self.holders[job].amount if job in self.holders else 0 for job in jobs]
         return sum(amounts) - min(amounts) < self.needed - self.room[Horizon.NOW] <= sum(amounts)
 
-    def comes_free_with(self, other: "QuotaRow") -> bool:
+    def comes_free_with(self, other: QuotaRow) -> bool:
         """Return True if `other` is of the same quota, and the end of its holders frees enough here too."""
         if (self.owner, self.flavor) != (other.owner, other.flavor):
             return False
@@ -115,11 +115,11 @@ class QuotaShortage(msgspec.Struct, frozen=True, kw_only=True):
             return Horizon.IF_EMPTY
         return Horizon.AT_BEST if self.is_lasting else Horizon.NOW
 
-    def with_endless_jobs(self) -> "QuotaShortage":
+    def with_endless_jobs(self) -> QuotaShortage:
         """Return a copy whose words do not claim that all running jobs have ended."""
         return replace(self, has_endless_jobs=True)
 
-    def as_lasting(self) -> "QuotaShortage":
+    def as_lasting(self) -> QuotaShortage:
         """Return a shortage that was found on the copy without running jobs, as it is seen from today."""
         rows = []
         for row in self.rows:

@@ -44,10 +44,10 @@ class RemedyKind:
 
     json_name: str
     harm: Harm
-    parts: "tuple[RemedyKind, ...]" = ()
+    parts: tuple[RemedyKind, ...] = ()
 
     @classmethod
-    def combined(cls, kinds: Iterable["RemedyKind"]) -> "RemedyKind":
+    def combined(cls, kinds: Iterable[RemedyKind]) -> RemedyKind:
         """Return the kind of a remedy with several parts. It counts as its worst part."""
         parts = tuple(part for kind in kinds for part in kind.single_kinds)
         if len(parts) == 1:
@@ -56,10 +56,10 @@ class RemedyKind:
         return cls(json_name, max(part.harm for part in parts), parts)
 
     @property
-    def single_kinds(self) -> "tuple[RemedyKind, ...]":
+    def single_kinds(self) -> tuple[RemedyKind, ...]:
         return self.parts or (self,)
 
-    def includes(self, *kinds: "RemedyKind") -> bool:
+    def includes(self, *kinds: RemedyKind) -> bool:
         """Return True if this kind, or one of its parts, is among `kinds`."""
         return any(part in kinds for part in self.single_kinds)
 

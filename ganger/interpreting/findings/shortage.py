@@ -215,9 +215,9 @@ class NodeShortage(msgspec.Struct, frozen=True, kw_only=True):
     """The unusable nodes with which another topology domain might be enough."""
     domains_elsewhere: tuple[str, ...] = ()
     """The domains of these nodes."""
-    ruled_out: "tuple[NodeShortage, ...]" = ()
+    ruled_out: tuple[NodeShortage, ...] = ()
     """The shortages of other domains that have room for the first row. Their first topology names them."""
-    hopeless: "tuple[tuple[GangPart, NodeShortage], ...]" = ()
+    hopeless: tuple[tuple[GangPart, NodeShortage], ...] = ()
     """Other groups that could start by themselves but never have room, each with its own shortage."""
     disks: tuple[str, ...] = ()
     """Sentences on where the disks are that limit the nodes of the rows, as a selector would."""
@@ -234,7 +234,7 @@ class NodeShortage(msgspec.Struct, frozen=True, kw_only=True):
         is_about_domains = self.topology and row.obstacle is not None and not row.unmet_labels
         return Obstacle.TOPOLOGY if is_about_domains else row.obstacle
 
-    def with_endless_jobs(self) -> "NodeShortage":
+    def with_endless_jobs(self) -> NodeShortage:
         """Return a copy whose words do not claim that all running jobs have ended."""
         return replace(
             self,

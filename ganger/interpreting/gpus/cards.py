@@ -5,7 +5,7 @@ Sources: the labels of NVIDIA's GPU Feature Discovery and of GKE, and the device
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 
@@ -20,7 +20,7 @@ from ganger.domain.kube.taints import (
     untolerated_among,
 )
 
-Gpus: TypeAlias = int
+Gpus = int
 """A number of GPUs, in units of 1/CARD. Sums of shares are exact, and equal on every machine."""
 
 CARD: Final[Gpus] = 18_018_000

@@ -8,12 +8,9 @@ Users' stores contain the types of the entries. So a new field must come last, a
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
-from typing import Any, Final, Generic, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 import msgspec
-
-Key = TypeVar("Key")
-Value = TypeVar("Value")
 
 COMPACTION_SLACK: Final = 5_000
 """Changes and pages beyond twice the number of entries, after which a page with all entries is due."""
@@ -28,7 +25,7 @@ class JournalPage(NamedTuple):
     complete: bool
 
 
-class JournaledDict(Generic[Key, Value]):
+class JournaledDict[Key, Value]:
     """A dictionary that appends each change to an optional list. A removal is recorded as None.
 
     Values must be replaced, never changed in place.
@@ -90,7 +87,9 @@ class Journal:
     def __len__(self) -> int:
         return sum(map(len, self._entries.values()))
 
-    def open_dict(self, name: str, keys: type[Key], values: type[Value]) -> JournaledDict[Key, Value]:
+    def open_dict[Key, Value](
+        self, name: str, keys: type[Key], values: type[Value]
+    ) -> JournaledDict[Key, Value]:
         """Return the dictionary `name`. Raises msgspec.DecodeError if the pages have other types."""
         entries = self._entries[name] = {}
         form: Any = list[tuple[keys, values | None]]  # type: ignore[valid-type]

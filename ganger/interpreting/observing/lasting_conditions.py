@@ -10,7 +10,7 @@ A Pod that stays as it is causes no watch event, so its last status waits here u
 """
 
 from collections.abc import Iterator
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.interpreting.observing.journal import Journal
@@ -18,7 +18,7 @@ from ganger.interpreting.observing.journal import Journal
 FIRST_DELAY_US: Final = 120 * SECOND
 _MAX_DELAY_US: Final = 3600 * SECOND
 
-_Conditions: TypeAlias = list[dict[str, Any]]
+_Conditions = list[dict[str, Any]]
 
 
 class _Pod(NamedTuple):
@@ -33,7 +33,7 @@ class _Pod(NamedTuple):
     due: int = LATEST
     due_status: dict[str, Any] | None = None
 
-    def after_logging(self, conditions: _Conditions) -> "_Pod":
+    def after_logging(self, conditions: _Conditions) -> _Pod:
         return _Pod(self.uid, conditions, min(2 * self.delay, _MAX_DELAY_US))
 
 

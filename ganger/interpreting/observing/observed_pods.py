@@ -243,7 +243,7 @@ def unlogged_pod_times(
         scheduled = (
             _scheduled_time((whole or status).conditions or (), status.start_time) if is_late else None
         )
-    except (ValueError, msgspec.DecodeError):
+    except ValueError, msgspec.DecodeError:
         return None  # a time that cannot be read is ignored, and is no reason to leave the Pod out
     return PodTimes(finished=finished, scheduled=scheduled) if finished or scheduled else None
 

@@ -13,7 +13,7 @@ from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import suppress
 from itertools import starmap
 from sys import intern
-from typing import Any, Final, Literal, TypeAlias
+from typing import Any, Final, Literal
 
 import msgspec
 from msgspec.structs import replace
@@ -109,7 +109,7 @@ from ganger.interpreting.workloads.undeclared_kinds import undeclared_job_kind
 
 Change = Literal["ADDED", "MODIFIED", "DELETED"]
 
-ObjectName: TypeAlias = tuple[str, str, str]
+ObjectName = tuple[str, str, str]
 """API group, kind and key."""
 
 PARSE_ERRORS: Final = (

@@ -282,7 +282,7 @@ class ReadRedactor(Redactor):
                         self.name(name): self._redact_by_field_rule(each, rule)
                         for name, each in value.items()
                     }
-        except (AttributeError, LookupError, TypeError):
+        except AttributeError, LookupError, TypeError:
             return ""  # a part has the wrong type, and so has the whole now
 
     def _redact_pod_template(self, template: Mapping[str, Any]) -> dict[str, Any]:

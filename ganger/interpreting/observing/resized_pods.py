@@ -9,7 +9,7 @@ cpu and memory, which is all that can be resized. So the log has the counted amo
 """
 
 from collections.abc import Callable
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import msgspec
 
@@ -27,7 +27,7 @@ from ganger.interpreting.workloads.trimming.trimmed_objects import (
 
 _INFEASIBLE: Final = ("PodResizePending", "Infeasible")
 
-_Requests: TypeAlias = dict[str, Quantity]
+_Requests = dict[str, Quantity]
 
 
 class _Sized(Trimmed):

@@ -2,17 +2,17 @@
 
 from collections.abc import Mapping
 from enum import IntEnum
-from typing import Literal, TypeAlias
+from typing import Literal
 
 import msgspec
 
 from ganger.domain.kube.taints import Taint
 from ganger.interpreting.quota.objects import FlavorResource, KueueWorkload, QuotaNode, QuotaObjects
 
-VictimReason: TypeAlias = Literal[
+VictimReason = Literal[
     "InClusterQueue", "InCohortReclamation", "InCohortReclaimWhileBorrowing", "InCohortFairSharing"
 ]
-ProtectionRule: TypeAlias = Literal[
+ProtectionRule = Literal[
     "withinClusterQueue",  # it is Never
     "reclaimWithinCohort",  # it is Never
     "priority",  # the policy is on, but their priority is not lower
@@ -22,7 +22,7 @@ ProtectionRule: TypeAlias = Literal[
     "fairShare",  # their share is not high enough
     "notEnough",  # they may be preempted, but that does not free enough
 ]
-StopCause: TypeAlias = Literal[
+StopCause = Literal[
     "finished",
     "deactivated",  # spec.active is false
     "keptOut",  # `field` has `value`, so the Workload is in no queue

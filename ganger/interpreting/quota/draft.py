@@ -1,7 +1,7 @@
 """The model's private working copy: the users of quota, as its cycles admit and evict."""
 
 from collections.abc import Callable, Iterable, Mapping
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from msgspec import structs
 
@@ -21,7 +21,7 @@ from ganger.interpreting.quota.stop_reasons import (
 )
 from ganger.interpreting.quota.tree import FairShares, QuotaTree
 
-FitsTopology: TypeAlias = Callable[[TopologyQuestion], bool]
+type FitsTopology = Callable[[TopologyQuestion], bool]
 
 
 class QuotaUser(NamedTuple):

@@ -25,7 +25,6 @@ is above 0, but below 8. If each queue uses 4, nothing is evicted from `b`, sinc
 from collections import deque
 from collections.abc import Iterator, Mapping
 from itertools import pairwise
-from typing import TypeAlias
 
 from ganger.interpreting.quota.answers import VictimReason
 from ganger.interpreting.quota.draft import QuotaDraft, QuotaUser
@@ -40,7 +39,7 @@ from ganger.interpreting.quota.preemption import (
 )
 from ganger.interpreting.quota.tree import NO_SHARE, DominantShare
 
-_Candidates: TypeAlias = dict[QuotaNode, deque[QuotaUser]]
+type _Candidates = dict[QuotaNode, deque[QuotaUser]]
 
 _STEPS_OF_A_CANDIDATE = 15
 """The cost of comparing shares for one candidate, relative to looking at one user of quota."""

@@ -18,7 +18,6 @@ default, the search goes on and chooses the idle `a100`. With `whenCanPreempt: M
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TypeAlias
 
 from msgspec import structs
 
@@ -36,7 +35,7 @@ from ganger.interpreting.quota.objects import (
 )
 from ganger.interpreting.quota.preemption import QuotaNeed, Victims, victims_without_fair_sharing
 
-ResumeIndexes: TypeAlias = dict[tuple[str, int], int]
+ResumeIndexes = dict[tuple[str, int], int]
 """For a pod set and the index of a resource group: the index of the flavor at which the search begins."""
 
 

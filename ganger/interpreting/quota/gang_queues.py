@@ -5,9 +5,9 @@ from dataclasses import dataclass, field, replace
 from fractions import Fraction
 from functools import cached_property
 from types import MappingProxyType
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
-ByResource: TypeAlias = Mapping[str, int]
+ByResource = Mapping[str, int]
 
 _NOTHING: Final[ByResource] = MappingProxyType({})
 
@@ -75,7 +75,7 @@ class QueuedGang(NamedTuple):
         return bool(self.step) or self.phase == "Pending"
 
 
-GangUsages: TypeAlias = tuple[tuple[QueuedGang, int], ...]
+GangUsages = tuple[tuple[QueuedGang, int], ...]
 
 
 class QuotaOverrun(NamedTuple):
@@ -90,7 +90,7 @@ class QuotaOverrun(NamedTuple):
     holders: GangUsages
 
 
-UsageGetter: TypeAlias = Callable[[QueuedGang], ByResource]
+type UsageGetter = Callable[[QueuedGang], ByResource]
 
 
 class QueueTotals(NamedTuple):
@@ -119,7 +119,7 @@ class GangQueues:
             above = path[above].parent
         return list(path.values())
 
-    def with_reported_usage_adjusted(self, before: "GangQueues") -> "GangQueues":
+    def with_reported_usage_adjusted(self, before: GangQueues) -> GangQueues:
         """Return a copy whose queue status usage reflects the simulated changes since `before`.
 
         The usage is computed here because no scheduler updates the status of a Queue in a simulation.

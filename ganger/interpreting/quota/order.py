@@ -1,14 +1,14 @@
 """The order of Workloads within a queue, and of the heads of all queues in a cycle."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from ganger.interpreting.quota.bids import QuotaBid
 from ganger.interpreting.quota.draft import QuotaDraft
 from ganger.interpreting.quota.objects import FlavorResource, KueueWorkload, QuotaNode
 from ganger.interpreting.quota.tree import DominantShare
 
-QueueSortKey: TypeAlias = tuple[int, int, str, str]
+QueueSortKey = tuple[int, int, str, str]
 
 
 def queue_sort_key(workload: KueueWorkload) -> QueueSortKey:

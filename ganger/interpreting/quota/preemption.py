@@ -32,14 +32,14 @@ are spared.
 from collections.abc import Iterator, Mapping
 from heapq import merge
 from itertools import pairwise
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from ganger.interpreting.quota.answers import TopologyQuestion, VictimReason
 from ganger.interpreting.quota.draft import QuotaDraft, QuotaUser
 from ganger.interpreting.quota.objects import ClusterQueue, FlavorResource, KueueWorkload, QuotaNode
 from ganger.interpreting.quota.tree import QuotaTree
 
-Victims: TypeAlias = list[tuple[QuotaUser, VictimReason]]
+Victims = list[tuple[QuotaUser, VictimReason]]
 
 _BY_RIGHT, _BORROWER, _OWN = range(3)
 

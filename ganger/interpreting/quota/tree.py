@@ -105,7 +105,7 @@ class QuotaTree:
         for name, usage in sums.items():
             self.add_usage(QuotaNode("ClusterQueue", name), usage)
 
-    def fork(self) -> "QuotaTree":
+    def fork(self) -> QuotaTree:
         """Return a copy whose usage and Workloads can change independently."""
         fork = copy.copy(self)
         fork._used = {node: dict(used) for node, used in self._used.items()}

@@ -8,7 +8,7 @@ No other text is copied.
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import chain
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -21,8 +21,6 @@ from ganger.domain.reducer import fold
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.snapshots.codec import copy_state, encode_state
 from ganger.domain.state.state import State
-
-_Record = TypeVar("_Record")
 
 _COPIED_ENTITY_FIELDS: Final = (
     "admitted_us arrival attempts changed incomplete_us snapshot timestamp verdict wakes_on woken".split()
@@ -105,9 +103,9 @@ def _copy_positions_and_times(saved: State, state: State) -> None:
     state.absent = dict(zip(sorted(state.absent), since, strict=True))
 
 
-def _pair_saved_with_rebuilt(
-    old: Mapping[str, _Record], new: Mapping[str, _Record]
-) -> list[tuple[_Record, _Record]]:
+def _pair_saved_with_rebuilt[Record](
+    old: Mapping[str, Record], new: Mapping[str, Record]
+) -> list[tuple[Record, Record]]:
     """Pair each saved object with its redacted copy by sort order, which pseudonyms preserve."""
     if len(old) != len(new):
         raise CorruptLog("the carried events do not lead to the saved state")

@@ -7,7 +7,7 @@ no answer, such as commands and environments, are removed.
 
 import re
 from collections.abc import Collection, Container, Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 from msgspec import UNSET
@@ -33,8 +33,6 @@ from ganger.interpreting.gpus.fractions import RESERVES_CARD, has_kai_reservatio
 from ganger.interpreting.redaction import claims, gpu_shares
 from ganger.interpreting.redaction.device_identifiers import is_identifier_attribute, redact_selector
 from ganger.interpreting.redaction.pseudonyms import Pseudonyms
-
-_Findings = TypeVar("_Findings", ev.GroupAttempted, ev.Advised)
 
 REDACTED = "(redacted)"
 """Replaces a text that another program wrote."""
@@ -361,7 +359,7 @@ class Redactor:
             case ev.DevicesDeallocated():
                 return {}
 
-    def _device_redactor(self) -> "Redactor":
+    def _device_redactor(self) -> Redactor:
         return _DeviceRedactor(self._names, self._numeric, self._selected)
 
     def _redact_gpu_resource(self, name: str) -> str:
@@ -402,7 +400,7 @@ class Redactor:
     def _redact_pod_and_node(self, place: ev.PodAndNode) -> ev.PodAndNode:
         return ev.PodAndNode(node=self.name(place.node), pod=self.name(place.pod))
 
-    def _redact_attempt(self, attempt: _Findings) -> _Findings:
+    def _redact_attempt[Findings: (ev.GroupAttempted, ev.Advised)](self, attempt: Findings) -> Findings:
         return msgspec.structs.replace(
             attempt,
             entity=self.redact_subject(attempt.entity),

@@ -105,7 +105,7 @@ def owners_of(source: Source) -> list[ObjectName]:
     """Return the owners of an object; none if its metadata is invalid, which the observer reports."""
     try:
         metadata = _decode(as_json(source)).metadata
-    except (msgspec.DecodeError, UnicodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeError, RecursionError:
         return []
     return [
         ObjectName(each.api_version.rpartition("/")[0], each.kind, metadata.namespace or "", each.name)
@@ -150,5 +150,5 @@ def _seems_to_want_pods(kind: str, source: Source) -> bool:
         conditions = ManifestSection(body).at("status").items_of("conditions")
         is_well = any((each.text("type"), each.text("status")) == ("Ready", "True") for each in conditions)
         return not is_well and not is_skipped_kind(body)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return True  # the observer reports what is wrong with it

@@ -7,7 +7,7 @@ another writer's change. Source: kube-scheduler 1.37, PreBind, Unreserve.
 
 from collections.abc import Collection, Generator, Mapping, Sequence
 from http import HTTPStatus
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import msgspec
 
@@ -31,8 +31,8 @@ from ganger.domain.volumes.facts import (
 )
 from ganger.schedule.api_requests import MERGE_PATCH, ServerAnswer, WriteRequest
 
-WriteSteps: TypeAlias = Generator[WriteRequest, ServerAnswer, None]
-_Exchange: TypeAlias = Generator[WriteRequest, ServerAnswer, Json]
+WriteSteps = Generator[WriteRequest, ServerAnswer]
+type _Exchange = Generator[WriteRequest, ServerAnswer, Json]
 
 _KEPT_ANNOTATION: Final = "ganger.dev/reservation-kept"
 

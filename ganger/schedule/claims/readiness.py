@@ -3,7 +3,6 @@
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import TypeAlias
 
 from ganger.domain.devices.allocations import DeviceId
 from ganger.domain.devices.resource_claims import ResourceClaimFacts
@@ -38,13 +37,13 @@ class ClaimsFailed:
     reason: str
 
 
-Readiness: TypeAlias = ClaimsReady | ClaimsAwaited | ClaimsFailed
+type Readiness = ClaimsReady | ClaimsAwaited | ClaimsFailed
 
 
 # The volumes and devices of an assumed Pod, according to the State.
 
 
-Target: TypeAlias = tuple[str, str]
+Target = tuple[str, str]
 """The kind and the key of an object."""
 
 

@@ -15,7 +15,7 @@ from functools import partial
 from http import HTTPStatus
 from http.client import IncompleteRead
 from itertools import filterfalse
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 from urllib.parse import urlencode
 
 import msgspec
@@ -47,8 +47,6 @@ SERVER_TIME_TIMEOUT_S: Final = 3
 
 _JSON: Final = "application/json"
 _NO_QUERY: Final[Mapping[str, str | int]] = {}
-
-Body = TypeVar("Body")
 
 
 class Reply(NamedTuple):
@@ -98,7 +96,7 @@ class ApiClient:
     def close(self) -> None:
         self._connection.transport.close()
 
-    def clone(self) -> "ApiClient":
+    def clone(self) -> ApiClient:
         """A client for another thread: the same link, and a connection of its own."""
         return ApiClient(self.link, pause=self._pause, patience_s=self._patience_s)
 
@@ -106,7 +104,7 @@ class ApiClient:
         """Make the current request and all later ones fail. Safe to call from any thread."""
         self._connection.transport.abort()
 
-    def get_and_decode(
+    def get_and_decode[Body](
         self,
         path: str,
         form: type[Body],
@@ -118,7 +116,7 @@ class ApiClient:
         _, body = self._request_with_retries(path, query, _JSON, patience_s=patience_s)
         return self.decode_body(body, form, path)
 
-    def decode_body(self, body: bytes | msgspec.Raw, form: type[Body], path: str) -> Body:
+    def decode_body[Body](self, body: bytes | msgspec.Raw, form: type[Body], path: str) -> Body:
         """Decode the JSON response for `path` as the type `form`. Raises RequestRefused."""
         try:
             return msgspec.json.decode(body, type=form)
@@ -151,7 +149,7 @@ class ApiClient:
             )
         )
 
-    def post_auth_review(self, path: str, document: bytes, form: type[Body]) -> Body:
+    def post_auth_review[Body](self, path: str, document: bytes, form: type[Body]) -> Body:
         """POST a token or access review; return the decoded response. Raises as `get`, with no retry."""
         _, body = self._request_with_retries(
             path, _NO_QUERY, _JSON, _RequestBody("POST", document, is_review=True), tries=1
@@ -295,7 +293,7 @@ class ApiClient:
             )
         try:
             message = msgspec.json.decode(body, type=_StatusBody).message
-        except (msgspec.DecodeError, UnicodeDecodeError):
+        except msgspec.DecodeError, UnicodeDecodeError:
             message = body[:200].decode(errors="replace")
         text = " ".join(message.split()) or response.reason or ""
         if response.status == HTTPStatus.FORBIDDEN and self.link.credentials.are_withheld:

@@ -37,7 +37,7 @@ class Login(NamedTuple):
     """The authorization and impersonation headers of one request, and the plugin's output behind them."""
 
     headers: tuple[tuple[str, str], ...] = ()
-    printed: "Credential | None" = None
+    printed: Credential | None = None
 
     @property
     def plugin_certificate(self) -> Certificate | None:
@@ -90,7 +90,7 @@ class Credentials:
         )
         return Login(headers, printed)
 
-    def _authorization_header(self, printed: "Credential | None") -> str | None:
+    def _authorization_header(self, printed: Credential | None) -> str | None:
         user = self._user
         if user.token_file:  # read each time, since a kubelet writes a new one every hour
             return f"Bearer {read_credential_file(user.token_file).decode(errors='replace').strip()}"
@@ -142,7 +142,7 @@ class _TokenClaims(msgspec.Struct, frozen=True):
 def _is_jwt_expired(token: str) -> bool:
     try:
         claims = msgspec.json.decode(urlsafe_b64decode(token.split(".")[1] + "=="), type=_TokenClaims)
-    except (IndexError, ValueError, msgspec.DecodeError):
+    except IndexError, ValueError, msgspec.DecodeError:
         return False  # the API server will judge it
     return claims.exp <= time.time()
 

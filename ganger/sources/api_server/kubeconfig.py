@@ -7,7 +7,7 @@ import os
 from base64 import b64decode
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 
@@ -255,12 +255,10 @@ def _without_nulls(value: Any, field: str = "") -> Any:
     return value
 
 
-EntryT = TypeVar("EntryT", ClusterEntry, UserEntry)
-
 _PATH_FIELDS: Final = ("certificate_authority", "client_certificate", "client_key", "token_file")
 
 
-def _with_absolute_paths(file: Path, entry: EntryT) -> EntryT:
+def _with_absolute_paths[EntryT: (ClusterEntry, UserEntry)](file: Path, entry: EntryT) -> EntryT:
     folder = file.absolute().parent
     paths = {name: str(folder / path) for name in _PATH_FIELDS if (path := getattr(entry, name, None))}
     command = getattr(entry, "exec", None)

@@ -148,7 +148,7 @@ def parse_audit_entry(text: bytes) -> Iterator[AuditedRequest | None]:
     text = text.removeprefix(BOM_UTF8)  # files that were joined
     try:
         yield from _decode_requests(text)
-    except (UnicodeDecodeError, ValueError, RecursionError):
+    except UnicodeDecodeError, ValueError, RecursionError:
         time, _, rest = text.partition(b" ")
         if b"{" not in time and rest.startswith(b"{"):
             yield from parse_audit_entry(rest)

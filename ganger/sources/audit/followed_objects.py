@@ -15,7 +15,7 @@ unknown Pod with such a name, that is the oldest of these. If they differ, it st
 from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
-from typing import Any, Final, NamedTuple, TypeAlias, TypeVar
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
@@ -99,7 +99,7 @@ class ObjectAddress(NamedTuple):
     name: str
 
 
-_Seen: TypeAlias = tuple[ObjectAddress, Observation]
+type _Seen = tuple[ObjectAddress, Observation]
 
 
 class _Metadata(msgspec.Struct, rename="camel"):
@@ -147,13 +147,10 @@ class _Unnamed(NamedTuple):
     times: deque[int]
 
 
-_T = TypeVar("_T")
-
-
-class _BoundedDict(dict[str, _T]):
+class _BoundedDict[T](dict[str, T]):
     """A dict that retains only its newest `MAX_REMEMBERED` entries."""
 
-    def __setitem__(self, key: str, value: _T) -> None:
+    def __setitem__(self, key: str, value: T) -> None:
         super().__setitem__(key, value)
         if len(self) > MAX_REMEMBERED:
             del self[next(iter(self))]

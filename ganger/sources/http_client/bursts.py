@@ -25,7 +25,7 @@ class BurstReader(io.RawIOBase):
     def readable(self) -> bool:
         return True
 
-    def readinto(self, buffer: "WriteableBuffer") -> int:
+    def readinto(self, buffer: WriteableBuffer) -> int:
         if not (self._is_inside_line or self._arrivals.select(0)):
             self._pause(PAUSE_S)
         view = memoryview(buffer)

@@ -14,7 +14,7 @@ from collections.abc import Callable
 from functools import lru_cache
 from http import HTTPStatus
 from http.client import HTTPException, IncompleteRead, RemoteDisconnected
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 from urllib.parse import quote
 
 from httptools import HttpParserError, HttpParserUpgrade, HttpResponseParser
@@ -31,7 +31,7 @@ _NOT_IN_HEADER_VALUE: Final = re.compile(r"[\r\n\0]")
 _ALLOWED_IN_TARGET: Final = "/?%:@!$&'()*+,;=[]"
 _IPV6_ZONE: Final = re.compile(r"%.*(?=])")
 
-Headers: TypeAlias = tuple[tuple[str, str], ...]
+Headers = tuple[tuple[str, str], ...]
 """The names and values of a request's headers. A name can repeat."""
 
 

@@ -17,7 +17,7 @@ from functools import lru_cache, partial
 from http import HTTPStatus
 from http.client import HTTPException
 from threading import Lock
-from typing import Any, Final, NamedTuple, TypeAlias, TypeVar
+from typing import Any, Final, NamedTuple
 from urllib.parse import SplitResult, urljoin, urlsplit, urlunsplit
 from weakref import WeakSet
 
@@ -186,8 +186,7 @@ class _Request(NamedTuple):
         return min(CONNECT_TIMEOUT_S, self.patience_s)
 
 
-_Response = TypeVar("_Response", BaseHTTPResponse, WholeResponse)
-_Send: TypeAlias = Callable[[_Route, str, _Request], _Response]
+type _Send[Response: (BaseHTTPResponse, WholeResponse)] = Callable[[_Route, str, _Request], Response]
 
 
 def _send_by_urllib3(route: _Route, target: str, request: _Request) -> BaseHTTPResponse:
@@ -323,7 +322,9 @@ class Transport:
             return (*sent, ("Authorization", basic_auth_header_value(*user_and_password(self._server))))
         return sent
 
-    def _follow_redirects(self, send: _Send[_Response], target: str, request: _Request) -> _Response:
+    def _follow_redirects[Response: (BaseHTTPResponse, WholeResponse)](
+        self, send: _Send[Response], target: str, request: _Request
+    ) -> Response:
         path, _, query = target.partition("?")
         url = self._server._replace(path=self._server.path.rstrip("/") + path, query=query)
         for _ in range(MAX_REDIRECTS + 1):
@@ -338,7 +339,9 @@ class Transport:
             url = following
         raise NoRoute(f"redirects more than {MAX_REDIRECTS} times: check its URL and the gateways on the way")
 
-    def _send_to_url(self, send: _Send[_Response], url: SplitResult, request: _Request) -> _Response:
+    def _send_to_url[Response: (BaseHTTPResponse, WholeResponse)](
+        self, send: _Send[Response], url: SplitResult, request: _Request
+    ) -> Response:
         if self._connections.is_aborted:
             raise NoRoute("is not asked any more")
         may_repeat, began = request.repeatable and bool(self._connections.open), time.monotonic()

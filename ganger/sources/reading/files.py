@@ -165,7 +165,7 @@ def _audit_log_source(
     return ObservationSource("audit", _audit_observations(log, name, tally), log.lacks)
 
 
-def _audit_observations(log: "AuditLog", name: str, tally: ReadTally) -> Iterator[TimedObservation]:
+def _audit_observations(log: AuditLog, name: str, tally: ReadTally) -> Iterator[TimedObservation]:
     """Yield an audit log's observations, with times cut to whole seconds so that writes can be batched."""
     for at, place, seen in log.observations:
         tally.count_and_check_needed(seen.api_group, seen.kind, f"{place.namespace}/{place.name}")
@@ -175,7 +175,7 @@ def _audit_observations(log: "AuditLog", name: str, tally: ReadTally) -> Iterato
 def _sniff_stream_format_fields(line: bytes) -> _Fields:
     try:
         return msgspec.json.decode(line, type=_Fields)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
         return _Fields()
 
 

@@ -98,7 +98,7 @@ def parse_name_and_times_only(saved: SavedObject) -> ListedObject | None:
         return None
     try:
         heading = msgspec.to_builtins(_heading(saved.content))
-    except (msgspec.DecodeError, UnicodeError, RecursionError):  # decoding all of it shows what is wrong
+    except msgspec.DecodeError, UnicodeError, RecursionError:  # decoding all of it shows what is wrong
         return None
     text = msgspec.Raw(saved.content)
     if implied := saved.implied and {

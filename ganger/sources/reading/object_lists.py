@@ -143,7 +143,7 @@ def _decode_pod_or_group(seen: Observation) -> dict[str, Any]:
         return {}
     try:
         return msgspec.json.decode(msgspec.json.encode(seen.object), type=dict[str, Any])
-    except (msgspec.DecodeError, UnicodeError, RecursionError):  # observing it reports what is wrong
+    except msgspec.DecodeError, UnicodeError, RecursionError:  # observing it reports what is wrong
         return {}
 
 
@@ -159,7 +159,7 @@ def _objects_with_kind_and_key(file: SavedFile) -> Iterator[tuple[ListedObject, 
         for listed in chain.from_iterable(map(expand_into_objects, file.objects())):
             try:
                 identity = group_kind_and_key(listed.heading, listed.place)
-            except (BadRequest, BadSource):
+            except BadRequest, BadSource:
                 if not file.path or _is_damaged_needed_object(listed.heading):
                     raise
             else:

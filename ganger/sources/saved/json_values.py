@@ -66,7 +66,7 @@ class JsonList(NamedTuple):
     """
 
     end: int
-    ends: "array[int]"
+    ends: array[int]
     frame: bytes
 
 
@@ -103,7 +103,7 @@ def scan_json_list(text: memoryview, start: int, allowance: ReadBudget) -> JsonL
     return None
 
 
-def _scan_item_offsets(text: memoryview, at: int, allowance: ReadBudget) -> "array[int] | None":
+def _scan_item_offsets(text: memoryview, at: int, allowance: ReadBudget) -> array[int] | None:
     """Return the offsets of a JSON array's brackets and commas; None if empty or an item is too large."""
     if _EMPTY.match(text, at, at + _MAX_FRAME_BYTES):
         return None
@@ -136,7 +136,7 @@ def _ends_of_next_items(text: memoryview, comma: int) -> Iterator[int]:
     batch = bytes(text[comma : comma + _BATCH_BYTES])
     try:
         items = _items(b"[%b]" % batch[1 : max(batch.rfind(batch[:_BEGINNING_BYTES]), 0)])
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return
     at = 0
     for item in items:

@@ -9,15 +9,13 @@ streaming pass is not enough, since groups must come before their Pods, and the 
 
 import mmap
 from collections.abc import Iterable, Iterator
-from typing import Final, TypeAlias, TypeVar
+from typing import Final
 from weakref import WeakSet
 
 WINDOW: Final = 16 << 20
 """Bytes that are gone through between two releases."""
 
 _RELEASE_EVERY_OBJECTS: Final = 500
-
-_Item = TypeVar("_Item")
 
 
 class MappedText(mmap.mmap):
@@ -51,7 +49,7 @@ class MappedText(mmap.mmap):
             yield at, self[at : min(end, at + WINDOW + len(sought) - 1)]
 
 
-Text: TypeAlias = bytes | MappedText
+Text = bytes | MappedText
 
 _MAPPED: Final[WeakSet[MappedText]] = WeakSet()
 
@@ -62,7 +60,7 @@ def release_mapped_pages() -> None:
         text.madvise(mmap.MADV_DONTNEED)
 
 
-def iter_releasing_mapped_pages(objects: Iterable[_Item]) -> Iterator[_Item]:
+def iter_releasing_mapped_pages[Item](objects: Iterable[Item]) -> Iterator[Item]:
     """Yield `objects`, and release the mapped pages now and then. For a loop that reads their texts."""
     for number, each in enumerate(objects, 1):
         if number % _RELEASE_EVERY_OBJECTS == 0:

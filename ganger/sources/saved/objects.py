@@ -90,7 +90,7 @@ def objects_in_json(
     if items[0] == ord("{"):
         try:
             frame = _frame(items)
-        except (msgspec.ValidationError, UnicodeError):  # reading it as an object tells what is wrong
+        except msgspec.ValidationError, UnicodeError:  # reading it as an object tells what is wrong
             frame = _Frame()
         listed = memoryview(frame.items)
         if not (frame.kind or "").endswith(LIST) or bytes(listed[:1]) not in (b"[", b"n"):
@@ -112,7 +112,7 @@ def _api_version_and_kind_of_items(frame: bytes, of_array: dict[str, Any]) -> di
         return of_array
     try:
         found = _frame(frame)
-    except (msgspec.ValidationError, UnicodeError):
+    except msgspec.ValidationError, UnicodeError:
         return None
     is_list = (found.kind or "").endswith(LIST) and bytes(found.items) == b"[]"
     return type_meta_of_items(found.api_version, found.kind) if is_list else None

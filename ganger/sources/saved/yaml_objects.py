@@ -137,7 +137,7 @@ def try_fast_yaml_parse(text: bytes) -> tuple[dict[str, Any], bytes | None] | No
     try:
         value = _parse_pod_with_cached_env(text) or _load_with_ryaml_if_safe(text)
         encoded = msgspec.json.encode(value)
-    except (ValueError, TypeError):  # the other reader reports what is wrong, and where
+    except ValueError, TypeError:  # the other reader reports what is wrong, and where
         return None
     if not isinstance(value, dict) or str(value.get("kind")).endswith("List"):
         return None
@@ -174,7 +174,7 @@ def _parse_pod_with_cached_env(text: bytes) -> Any:
         for container in (*pod["spec"]["containers"], *pod["spec"].get("initContainers", ())):
             if isinstance(container.get("env"), int):
                 container["env"] = cut.pop(container["env"])
-    except (ValueError, TypeError, KeyError, AttributeError):  # it is no Pod, so it is read whole
+    except ValueError, TypeError, KeyError, AttributeError:  # it is no Pod, so it is read whole
         return None
     return None if cut else pod
 

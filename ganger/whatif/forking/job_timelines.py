@@ -3,7 +3,7 @@
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Iterable
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from ganger.counterfactuals.goal import StartGoal
 from ganger.domain.events import Event
@@ -16,7 +16,7 @@ from ganger.whatif.forking.fork_lives import ForkLives
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart
 
-Activity: TypeAlias = Literal["waits", "runs"]
+Activity = Literal["waits", "runs"]
 
 
 class JobPeriod(WhatIfPart, frozen=True, kw_only=True):

@@ -61,8 +61,8 @@ class ReplayedPod:
     started: int | None = None
     creation: ev.PodAdded | None = None
     """The pending creation of the Pod. It is delayed while the name is taken, or by a `stand_in`."""
-    stand_in: "ReplayedPod | None" = None
-    replacement: "ReplayedPod | None" = None
+    stand_in: ReplayedPod | None = None
+    replacement: ReplayedPod | None = None
 
     def pod_in_fork(self, state: State) -> Pod | None:
         pod = state.pods.get(self.key)

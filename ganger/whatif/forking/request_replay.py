@@ -11,7 +11,7 @@ Pod was preempted also fails.
 """
 
 from collections.abc import Iterator, Mapping
-from typing import Any, TypeVar, assert_never
+from typing import Any, assert_never
 
 import msgspec
 from msgspec import UNSET
@@ -36,8 +36,6 @@ from ganger.worker.controllers import manager
 from ganger.worker.controllers.controller import existing_manifest
 from ganger.worker.controllers.volume_claims import with_finalizer_if_needed
 from ganger.worker.object_views import record_of
-
-_Update = TypeVar("_Update", bound=ev.Updated)
 
 
 class RequestReplayer:
@@ -206,7 +204,7 @@ def replay_pod_update(batch: Batch, state: State, pod: Pod, updated: ev.PodUpdat
     return True
 
 
-def _with_fork_device_allocation(batch: Batch, updated: _Update) -> _Update:
+def _with_fork_device_allocation[Update: ev.Updated](batch: Batch, updated: Update) -> Update:
     """Return a ResourceClaim update with the fork's device allocation in place of the logged one."""
     if not isinstance(updated, ev.ResourceClaimUpdated) or updated.object is UNSET:
         return updated

@@ -6,7 +6,6 @@ finished sentences is not enough, since a Kubernetes Event has no known reader t
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import TypeVar
 
 from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
@@ -39,8 +38,6 @@ from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.answer.shown_stops import StopConclusions, render_stop_summary, render_stops
 from ganger.why.case.warnings import ObjectWarning
 
-_Job = TypeVar("_Job", Holder, Overtaker)
-
 
 @dataclass(frozen=True)
 class SchedulingStatus:
@@ -64,7 +61,7 @@ class SchedulingStatus:
     scheduler: SchedulerVerdict | None = None
 
     @classmethod
-    def from_analysis(cls, analysis: Analysis) -> "SchedulingStatus":
+    def from_analysis(cls, analysis: Analysis) -> SchedulingStatus:
         return cls(
             at=analysis.at,
             verdict=analysis.verdict,
@@ -112,14 +109,14 @@ class Conclusions:
     comparison: VerdictComparison = VerdictComparison()
     admission: Admission | None = None
     wait: WaitSummary = field(default_factory=WaitSummary)
-    before: "Conclusions | None" = None
+    before: Conclusions | None = None
     titles: dict[str, str] = field(default_factory=dict)
     blame: Blame = field(default_factory=Blame)
     stops: StopConclusions = field(default_factory=StopConclusions)
     is_terminating: bool = False
 
     @classmethod
-    def from_analysis(cls, analysis: Analysis) -> "Conclusions":
+    def from_analysis(cls, analysis: Analysis) -> Conclusions:
         """Return the Conclusions for an object that no check looks at, such as a node."""
         return cls(analysis, SchedulingStatus.from_analysis(analysis))
 
@@ -251,7 +248,7 @@ def _redact_explanation(explanation: Explanation, audience: Audience) -> Explana
     )
 
 
-def _redact_job(job: _Job, audience: Audience) -> _Job:
+def _redact_job[Job: (Holder, Overtaker)](job: Job, audience: Audience) -> Job:
     workload = job.workload and audience.mask_subject(job.workload)
     return replace(job, object=audience.mask_subject(job.object), workload=workload)
 

@@ -1,6 +1,6 @@
 """The answer of `why`, as users read it in JSON. `conclusions.py` is the one place that makes it."""
 
-from typing import Any, Optional
+from typing import Any
 
 from msgspec import UNSET, UnsetType, field
 
@@ -179,7 +179,7 @@ class AppliedRules(ExplanationPart, frozen=True, kw_only=True):
     `none`. With `notRecorded`, the log names no version."""
 
     @classmethod
-    def from_cluster_version(cls, version: ClusterVersion) -> "AppliedRules":
+    def from_cluster_version(cls, version: ClusterVersion) -> AppliedRules:
         cluster = f"1.{version.minor}" if version.minor else None
         return cls(
             kubernetes=f"1.{version.minor_of_applied_rules}", cluster=cluster, evidence=version.evidence
@@ -333,7 +333,7 @@ class Explanation(Brief, frozen=True, kw_only=True):
     """For a Pod, its phase, such as `Pending`. Otherwise None."""
     capacity: tuple[Capacity, ...] = ()
     """For a node, its resources. Otherwise empty."""
-    before: Optional["Explanation"] = None
+    before: Explanation | None = None
     """For a deleted object, its last explanation; for a group, that after its last attempt."""
     scheduler: SchedulerVerdict | None = None
     """What the scheduler of an observed cluster says, or None."""

@@ -25,7 +25,7 @@ class FoldedGroup(NamedTuple):
     node: TreeNode
     depth: int
     alike: int
-    children: "tuple[FoldedGroup, ...]"
+    children: tuple[FoldedGroup, ...]
     hidden: int
     is_on_path: bool
     blocks: bool
@@ -57,7 +57,7 @@ class FoldedGroup(NamedTuple):
             parts.append("not tried" if node.skipped is True else fit)
         return ", ".join(parts)
 
-    def with_descendants(self) -> "Iterator[FoldedGroup]":
+    def with_descendants(self) -> Iterator[FoldedGroup]:
         yield self
         for child in self.children:
             yield from child.with_descendants()

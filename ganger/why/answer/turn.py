@@ -169,7 +169,7 @@ def _describe_overtakers(case: Case, main: Finding) -> str:
     return f"{least}{count_noun(count, 'later job')}" if count else ""
 
 
-def _count_overtakers_in_kueue(queued: "QueuedWorkload") -> tuple[int, bool]:
+def _count_overtakers_in_kueue(queued: QueuedWorkload) -> tuple[int, bool]:
     """Return their number, and whether there may be more. Only the log has those that were deleted since."""
     from ganger.why.case.kueue.quota_ledger import QuotaLedger
 

@@ -43,7 +43,7 @@ class _Growth(NamedTuple):
     lost: int = 0
     taken_back: int | None = None
 
-    def after_fall_to(self, wanted: int, at: int) -> "_Growth":
+    def after_fall_to(self, wanted: int, at: int) -> _Growth:
         if self.taken_back is not None:
             return self
         lost = max(self.lost, self.after - max(wanted, self.before))

@@ -82,7 +82,7 @@ def case_after_jobs_ahead(present: Case, cause: Finding, undone: Case, budget: S
     return undone if trial.state is undone.state else undone.in_trial_state(trial)
 
 
-def _jobs_admitted_before(real: "QueuedWorkload", undone: "QueuedWorkload") -> list[Ref] | None:
+def _jobs_admitted_before(real: QueuedWorkload, undone: QueuedWorkload) -> list[Ref] | None:
     """Return the jobs that Kueue admits before this job; None if it does not admit this job."""
     from ganger.interpreting.quota.cycles import run_until_settled
 
@@ -102,7 +102,7 @@ def _jobs_admitted_before(real: "QueuedWorkload", undone: "QueuedWorkload") -> l
     return [real.job_of(key) for key in keys[: keys.index(own.key)]]
 
 
-def _waiting_in_same_class(real: "QueuedWorkload") -> list[str]:
+def _waiting_in_same_class(real: QueuedWorkload) -> list[str]:
     """Return the Workloads that would have got the job's other priority, too."""
     from ganger.interpreting.workloads.queues.kueue.reading import kueue_reading
 

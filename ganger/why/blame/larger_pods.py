@@ -74,7 +74,7 @@ def _requests_by_role(reader: JobReader, manifest: Manifest) -> dict[str, dict[s
     specs = {role.name: (role.template or {}).get("spec") or {} for role in (facts.roles if facts else ())}
     try:
         return {name: effective_requests(with_pod_defaults(spec, (), None)) for name, spec in specs.items()}
-    except (AttributeError, TypeError, ValueError):  # no API server checks the template of a custom kind
+    except AttributeError, TypeError, ValueError:  # no API server checks the template of a custom kind
         return {}
 
 

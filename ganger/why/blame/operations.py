@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from functools import cached_property, partial
-from typing import Final, TypeAlias
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -24,7 +24,7 @@ _EVENTS_AFTER_CORDON: Final = 50
 _NODES_WITH_EVIDENCE: Final = 32
 """How far an eviction is looked for, so that the cost does not grow with the events of Pods."""
 
-_Stop: TypeAlias = Callable[[], None]
+type _Stop = Callable[[], None]
 """Raises an error to end the reading."""
 
 

@@ -27,7 +27,7 @@ the earlier loss is not harmless. It is a *contributor*: the search finds it if 
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from functools import cached_property
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -68,9 +68,9 @@ class Outcome(NamedTuple):
     stages: frozenset[Stage] = frozenset()
 
 
-Judge: TypeAlias = Callable[[Case], Outcome | None]
+Judge = Callable[[Case], Outcome | None]
 """Returns how the job fares on a copy; None if it cannot be judged there."""
-OperationFinder: TypeAlias = Callable[[Sequence[Change]], Iterable[Operation]]
+type OperationFinder = Callable[[Sequence[Change]], Iterable[Operation]]
 """Returns the operations to which some changes belong."""
 
 

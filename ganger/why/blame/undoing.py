@@ -2,7 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import msgspec
 
@@ -22,7 +22,7 @@ from ganger.why.blame.old_pods import restoring_edits
 from ganger.why.case.case import Case
 from ganger.worker.object_views import record_of
 
-ObjectKey: TypeAlias = tuple[str, str]
+type ObjectKey = tuple[str, str]
 """The kind and the key of an object."""
 OBJECT_ACTIONS: Final = (Action.CREATED, Action.UPDATED, Action.DELETED)
 

@@ -4,7 +4,7 @@ from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import chain
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 
 from ganger.advising.scheduler_verdicts import SchedulerRefusal
 from ganger.domain.errors import Refused
@@ -34,7 +34,6 @@ SCHEDULED_KINDS: Final = (POD.name, POD_GROUP.name, COMPOSITE_POD_GROUP.name)
 
 NO_JOB: Final = Ref("", "", "")
 """The `ref` of a Case that serves only for questions about all jobs."""
-T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -51,7 +50,7 @@ class Case:
     ref: Ref
     level: int = 1
     forked_at: int | None = None
-    original: "Case | None" = None
+    original: Case | None = None
     shared: SharedStateCopy | None = None
     """Set where all jobs are asked about. Then no check may need a State of its own."""
     common: dict[object, object] = field(default_factory=dict, compare=False, repr=False)
@@ -170,7 +169,7 @@ class Case:
         waiting = {pod.spec.scheduler for pod in self.job.pods if pod.bound_to is None and not pod.terminal}
         return bool(waiting) and waiting.isdisjoint(self.state.schedules)
 
-    def with_foreign_pods_queued(self) -> "Case":
+    def with_foreign_pods_queued(self) -> Case:
         """Return a Case in which ganger also evaluates other schedulers' Pods, if only such Pods wait."""
         return (
             replace(self, state=fork_as_observed_only(self.state))
@@ -178,7 +177,7 @@ class Case:
             else self
         )
 
-    def for_other_job(self, ref: Ref) -> "Case":
+    def for_other_job(self, ref: Ref) -> Case:
         """Return the Case of another job of the same State, without details."""
 
         def other_case(_: Case) -> Case:
@@ -200,18 +199,18 @@ class Case:
 
         return self.cached_for_all_jobs(other_case, (Case.for_other_job, ref))
 
-    def for_whole_job(self) -> "Case":
+    def for_whole_job(self) -> Case:
         """Return the Case of the job that owns the Pod asked about; this Case if it is about no Pod."""
         is_of_pod = self.ref.kind == POD.name and self.job.pods
         return self.for_other_job(self.job_of(self.job.pods[0])) if is_of_pod else self
 
-    def cached(self, compute: Callable[["Case"], T], key: Hashable = None) -> T:
+    def cached[T](self, compute: Callable[[Case], T], key: Hashable = None) -> T:
         """Return `compute(self)`, computed once for this Case, or once for each `key`."""
         if (key := compute if key is None else key) not in self._cache:
             self._cache[key] = compute(self)
         return cast(T, self._cache[key])
 
-    def cached_for_all_jobs(self, compute: Callable[["Case"], T], key: Hashable = None) -> T:
+    def cached_for_all_jobs[T](self, compute: Callable[[Case], T], key: Hashable = None) -> T:
         """Return `compute(self)`, computed once for all jobs of `state`, or for all with the same `key`."""
         if (key := (self.state, compute if key is None else key)) not in self.common:
             self.common[key] = compute(self)
@@ -225,7 +224,7 @@ class Case:
         """Return a new copy of the cluster at `state`, on which changes can be tested."""
         return Trial(self.cluster, self.state, self.now)
 
-    def in_trial_state(self, trial: Trial) -> "Case":
+    def in_trial_state(self, trial: Trial) -> Case:
         """Return the same job's Case in `trial`, a changed copy of this cluster state."""
         forked_at = self.state.position if self.forked_at is None else self.forked_at
         return Case(
@@ -241,7 +240,7 @@ class Case:
             has_passed_dry_run=self.has_passed_dry_run,
         )
 
-    def after_edits(self, edits: Sequence[Edit]) -> "Case | None":
+    def after_edits(self, edits: Sequence[Edit]) -> Case | None:
         """Return the same job's Case on a cluster copy with `edits` applied; deletions are immediate.
 
         None if an edit is rejected, or deletes the Pod or group that was asked about.

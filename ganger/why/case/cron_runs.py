@@ -19,7 +19,7 @@ def is_cron_job(case: Case) -> bool:
     )
 
 
-def cron_runs_or_error(case: Case) -> "CronRuns | str":
+def cron_runs_or_error(case: Case) -> CronRuns | str:
     """Return the CronJob's missed and next runs, or an error text if its schedule is invalid.
 
     A run that was due while nothing was recorded does not count as missed.

@@ -94,7 +94,7 @@ def _parse_schedule_and_zone(spec: ManifestSection) -> tuple[str, tzinfo]:
         schedule, name, field = found[2], found[1], "schedule"
     try:
         return schedule, ZoneInfo(name) if name else UTC
-    except (OSError, ValueError, ZoneInfoNotFoundError):
+    except OSError, ValueError, ZoneInfoNotFoundError:
         raise spec.invalid_value_error(field, "this machine does not know the time zone") from None
 
 

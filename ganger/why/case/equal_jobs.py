@@ -164,7 +164,11 @@ def _templates_equality_key(case: Case) -> Hashable:
     roles = [list(map(without_job_name, each)) for each in (reserved, case.job.missing)]
     index = case.cached_for_all_jobs(lambda _: AntiAffinityIndex(case.state), AntiAffinityIndex)
     barring = (index.terms_barring_template(case.ref.namespace, each.template) for each in case.job.missing)
-    return case.ref.namespace, *barring, msgspec.json.encode((roles, top.facts.makes, top.facts.unchecked))
+    return (
+        case.ref.namespace,
+        tuple(barring),
+        msgspec.json.encode((roles, top.facts.makes, top.facts.unchecked)),
+    )
 
 
 def _pod_equality_key(pod: Pod, *, has_terms: bool) -> Hashable:

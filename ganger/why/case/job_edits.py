@@ -8,7 +8,7 @@ import dataclasses
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial, reduce
 from operator import getitem
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -37,7 +37,7 @@ _SIZE_FIELDS: Final = ("parallelism", "replicas")
 """The fields beside a template that give the number of its Pods."""
 _BUILT_IN_API_GROUPS: Final = ("apps", "batch")
 
-_FieldValues: TypeAlias = dict[FieldPath, int | str]
+type _FieldValues = dict[FieldPath, int | str]
 
 
 def template_edits(

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
-from typing import Any, TypeAlias, cast
+from typing import Any, cast
 from weakref import proxy
 
 from ganger.domain.errors import GangerError
@@ -16,7 +16,7 @@ from ganger.interpreting.gpus.fractions import parse_gpu_fraction, scheduler_all
 from ganger.interpreting.workloads.jobs.per_state import once_per_state
 from ganger.why.case.case import Case
 
-PodCountAndGpus: TypeAlias = tuple[int, PodGpus]
+type PodCountAndGpus = tuple[int, PodGpus]
 """A number of Pods, and the GPUs of each."""
 
 

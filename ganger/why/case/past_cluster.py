@@ -175,7 +175,7 @@ class PastCluster:
         missing = {pod.node for pod in pods if pod.node is not None} - state.node_records.keys()
         return frozenset(node for node in missing if not was_ever_in_log(self.cluster, state, f"Node/{node}"))
 
-    def analyze_absent_object(self, kind: Kind, key: str) -> "tuple[Analysis, PastCluster | None]":
+    def analyze_absent_object(self, kind: Kind, key: str) -> tuple[Analysis, PastCluster | None]:
         """Analyze a deleted or built-in object; also return its last cluster state. Raises NotFound."""
         system = visible_record_of(self.state, kind.name, key)
         if isinstance(system, BuiltInObject):
@@ -266,7 +266,7 @@ class PastCluster:
     ) -> StoredEvent | None:
         return newest_event_of(self.cluster.log, event_type, subject, after=after, until=self.state.position)
 
-    def _analyze_deleted_object(self, kind: Kind, key: str) -> "tuple[Analysis, PastCluster | None]":
+    def _analyze_deleted_object(self, kind: Kind, key: str) -> tuple[Analysis, PastCluster | None]:
         gone = self._find_newest_event(f"{kind.name}Deleted", f"{kind.name}/{key}")
         if gone is None:
             raise self.explain_not_found(kind, key)
@@ -278,7 +278,7 @@ class PastCluster:
         ref = build_object_ref(kind.name, key, deletion.uid)
         return explain_deleted(ref, at=at, position=gone.position, gone_us=gone.at, attempt=None), None
 
-    def _analyze_last_state(self, kind: Kind, key: str, gone: StoredEvent) -> "tuple[Analysis, PastCluster]":
+    def _analyze_last_state(self, kind: Kind, key: str, gone: StoredEvent) -> tuple[Analysis, PastCluster]:
         last = self._cluster_before_position(gone.position)
         record = record_of(last.state, kind.name, key)
         assert record is not None, "a deleted object existed before"
@@ -292,7 +292,7 @@ class PastCluster:
         ref = build_object_ref(kind.name, key, record.uid)
         return explain_deleted(ref, at=at, position=gone.position, gone_us=gone.at, attempt=attempt), last
 
-    def _cluster_before_position(self, position: int) -> "PastCluster":
+    def _cluster_before_position(self, position: int) -> PastCluster:
         state = self.cluster.state_at(position - 1)
         return PastCluster(self.cluster, state, state.at)
 

@@ -138,7 +138,7 @@ class SchedulerReports:
         )
 
     @cached_property
-    def gang_system(self) -> "GangSystemAdapter | None":
+    def gang_system(self) -> GangSystemAdapter | None:
         """The adapter of the group's third-party system, such as Volcano; None for a native or no group."""
         return gang_system_adapter(self._manifests, self.group)
 
@@ -148,7 +148,7 @@ class SchedulerReports:
         return is_admitted(self.cluster, self.state, self.group)
 
     @cached_property
-    def gating_system(self) -> "GangSystemAdapter | None":
+    def gating_system(self) -> GangSystemAdapter | None:
         """Return the queueing system that blocks the creation or the scheduling of the Pods, if any."""
         if self.state.observed is None:
             return None

@@ -1,13 +1,12 @@
 """The devices that are in a node's `capacity`, but not in its `allocatable`."""
 
 from collections.abc import Iterable, Sequence
-from typing import TypeAlias
 
 from ganger.domain.kube.resources import parse_amounts
 from ganger.domain.objects import NodeRecord
 from ganger.why.case.case import Case
 
-_CapacityCache: TypeAlias = dict[str, tuple[NodeRecord, dict[str, int]]]
+_CapacityCache = dict[str, tuple[NodeRecord, dict[str, int]]]
 """By node: a record of it in the log, and its capacity then. All jobs and all forks ask for the same.
 
 It belongs to the current State of the cluster, which is replaced if the store goes back."""

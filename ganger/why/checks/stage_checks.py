@@ -2,7 +2,6 @@
 
 import re
 from collections.abc import Iterable, Sequence
-from typing import TypeAlias
 
 from msgspec.structs import replace
 
@@ -15,9 +14,9 @@ from ganger.why.checks.check import Check
 from ganger.why.checks.registry import checks_of
 from ganger.why.checks.started import is_failed_group
 
-FindingsByCheck: TypeAlias = dict[Check, Sequence[Finding]]
+FindingsByCheck = dict[Check, Sequence[Finding]]
 """The checks that apply to a job, in their order, with their findings. No last resort has run yet."""
-_SharedFindings: TypeAlias = dict[Check, Sequence[Finding] | None]
+type _SharedFindings = dict[Check, Sequence[Finding] | None]
 """The findings of each check that equal jobs can reuse; None if each job must run it."""
 
 

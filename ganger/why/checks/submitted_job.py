@@ -33,7 +33,7 @@ class CheckedObjects(NamedTuple):
     blocked: Case | None = None
 
 
-def check_created_objects(case: Case, created: "CreatedObjects") -> CheckedObjects:
+def check_created_objects(case: Case, created: CreatedObjects) -> CheckedObjects:
     """Return the events that a fork may schedule; none if the job's own scheduler would block it."""
     findings: list[Finding] = []
     for events in created.steps if created.has_gang_queue else ():

@@ -40,7 +40,7 @@ class Obstacles(NamedTuple):
         """The codes of the causes that the answer shows."""
         return {kind.partition(":")[0] for kind in self.named}
 
-    def match(self, original: "Obstacles") -> bool:
+    def match(self, original: Obstacles) -> bool:
         """Return True if no kind is lost that the `original` names, and no kind is new."""
         return original.named <= self.named and self.present <= original.present
 

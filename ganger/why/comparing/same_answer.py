@@ -65,11 +65,11 @@ class Answer:
         shortfall, needed = format_amount_pair(scale, self.shortfall, self.needed)
         return f"short of {self.resource} by {shortfall} of {needed}"
 
-    def is_same_as(self, original: "Answer") -> bool:
+    def is_same_as(self, original: Answer) -> bool:
         """Return True for the same main cause, each kind of obstacle that it names, and no new obstacle."""
         return self == original and self.obstacles.match(original.obstacles)
 
-    def reads_like(self, other: "Answer") -> bool:
+    def reads_like(self, other: Answer) -> bool:
         """Return True if this is the `other` answer in the same words, and with no further problem."""
         return self == other and self.wording == other.wording and self.problems <= other.problems
 

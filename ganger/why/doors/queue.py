@@ -21,7 +21,7 @@ def first_finding_of_queue(case: Case) -> Finding | None:
     return next(iter(sort_headline_first(findings)), None)
 
 
-def read_kueue_snapshot(case: Case) -> "KueueSnapshot":
+def read_kueue_snapshot(case: Case) -> KueueSnapshot:
     """Return Kueue's objects, with the job and the group of each Workload. Only this loads Kueue's model."""
     from ganger.why.case.kueue.queued_workload import KueueSnapshot
 

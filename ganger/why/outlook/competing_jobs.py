@@ -37,7 +37,7 @@ class CompetingJobs(NamedTuple):
     @classmethod
     def without_duplicates(
         cls, ahead: Iterable[Ref], behind: Iterable[Ref], own: Ref | None = None
-    ) -> "CompetingJobs":
+    ) -> CompetingJobs:
         """Build an instance that lists each job only at its first position, and omits the job `own`."""
         first = dict.fromkeys(each for each in ahead if each != own)
         return cls(
@@ -136,7 +136,7 @@ def _gets_nodes_later(case: Case, pod: Pod, demand: MinimumDemand) -> bool:
     return attempt.outcome == "scheduled" or bool(attempt.victims) or one_by_one
 
 
-def scarcest_resource(queued: "QueuedWorkload") -> str | None:
+def scarcest_resource(queued: QueuedWorkload) -> str | None:
     """Return the resource that the Workload lacks, or else the scarcest one that it asks for."""
     graded = [each for grade in queued.admission.grades for each in grade.resources]
     scarcest = min(
@@ -145,7 +145,7 @@ def scarcest_resource(queued: "QueuedWorkload") -> str | None:
     return None if scarcest is None else scarcest.pair.resource
 
 
-def _competitors_in_kueue(queued: "QueuedWorkload") -> CompetingJobs | None:
+def _competitors_in_kueue(queued: QueuedWorkload) -> CompetingJobs | None:
     """Return the competitors in the ClusterQueue; None with fair sharing, whose order needs past usage."""
     from ganger.interpreting.quota.objects import KueueWorkload, total_request
     from ganger.interpreting.quota.order import queue_sort_key
@@ -216,7 +216,7 @@ def competitors_in_gang_queue(
     )
 
 
-def _quota_test(case: Case, tree: "GangQueues") -> Callable[["QueuedGang"], bool]:
+def _quota_test(case: Case, tree: GangQueues) -> Callable[[QueuedGang], bool]:
     """Return a test of whether a waiting gang could get quota if nothing else ran.
 
     Volcano counts a Pending PodGroup from when it enqueues it. Any other gang needs nodes, too.
@@ -227,7 +227,7 @@ def _quota_test(case: Case, tree: "GangQueues") -> Callable[["QueuedGang"], bool
     def fits_a_node(shape: PodShape) -> bool:
         return empty.may_fit_demand(single_pods_demand(shape, 1, 0, ""))
 
-    def can_get_quota(gang: "QueuedGang") -> bool:
+    def can_get_quota(gang: QueuedGang) -> bool:
         reserved = gang.minimum if gang.phase == "Pending" else None
         asked, limits = reserved or gang.step, (each.limit for each in tree.path_to_root(gang.queue))
         if any(asked.get(name, 0) > most for limit in limits for name, most in limit.items()):

@@ -53,7 +53,7 @@ class LaterCopy:
         later = replace(case.in_trial_state(self.trial), level=0, common=self.common, tests_next_pod=True)
         return later.with_foreign_pods_queued()
 
-    def after_end_of(self, case: Case, jobs: Collection[Ref]) -> "LaterCopy":
+    def after_end_of(self, case: Case, jobs: Collection[Ref]) -> LaterCopy:
         """Return a further copy, on which `jobs` have got all their Pods, and have ended."""
         trial, others = self.trial.fork(), list(map(case.for_other_job, jobs))
         _end_jobs(trial, others)

@@ -73,7 +73,7 @@ class Rivals:
     nodes: frozenset[str] = frozenset()
     is_cut_off: bool = False
 
-    def merge(self, other: "Rivals") -> None:
+    def merge(self, other: Rivals) -> None:
         for job, length in other.lengths.items():
             self.lengths[job] = self.lengths.get(job, 0) + length
             self.usage[job] = self.usage.get(job, 0) + other.usage[job]

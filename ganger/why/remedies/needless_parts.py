@@ -7,7 +7,6 @@ start any nearer. The searches at the scheduling stage apply the same rule by th
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import cache
-from typing import TypeAlias
 
 from msgspec.structs import replace
 
@@ -17,7 +16,7 @@ from ganger.counterfactuals.trials import needed_parts, smallest_sufficient_numb
 from ganger.interpreting.findings.finding import Finding, Fix, Remedy
 from ganger.why.case.case import Case
 
-Verify: TypeAlias = Callable[[Remedy], Remedy]
+type Verify = Callable[[Remedy], Remedy]
 """Returns a remedy with the result of its test. Raises `BudgetExhausted`."""
 
 

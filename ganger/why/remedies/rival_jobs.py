@@ -233,7 +233,7 @@ def _rivals_taking_quota(
     return [job for job in dict.fromkeys(jobs) if not (is_strict and job in queue.behind)]
 
 
-def _displaces_no_workload(queued: "QueuedWorkload") -> bool:
+def _displaces_no_workload(queued: QueuedWorkload) -> bool:
     """Whether Kueue admits the job beside all that it would admit without the job, to the same flavors."""
     beside = queued.predictions_for_all_workloads.admitted
     return queued.workload.key in beside and all(
@@ -242,7 +242,7 @@ def _displaces_no_workload(queued: "QueuedWorkload") -> bool:
     )
 
 
-def _strict_fifo_rivals(queued: "QueuedWorkload") -> list[str]:
+def _strict_fifo_rivals(queued: QueuedWorkload) -> list[str]:
     """Return the Workloads of StrictFIFO queues that would get the quota, if this job did not.
 
     Kueue retries StrictFIFO queues constantly, but requeues this job only a moment after a change.

@@ -66,7 +66,7 @@ class ManyJobs:
         return case, with_reported_cause(case, findings_of(case))
 
     @cached_property
-    def _observe_only_copy(self) -> "ManyJobs":
+    def _observe_only_copy(self) -> ManyJobs:
         return ManyJobs(
             self._cluster,
             fork_as_observed_only(self._state),

@@ -38,7 +38,7 @@ class KeptConnection:
     That saves the way through the pool. Also, a connection loses its cache of pages when another one writes.
     """
 
-    def __init__(self, engine: Engine, file: "ReplacedFileGuard | None") -> None:
+    def __init__(self, engine: Engine, file: ReplacedFileGuard | None) -> None:
         self._engine = engine
         self._file = file
         self._idle: list[Connection] = []  # at most one; `pop` is atomic, so any thread may close
@@ -72,7 +72,7 @@ class WriteQueue:
         self._writes_until_check = 0
 
     @contextmanager
-    def write_transaction(self, kept: "KeptConnection", where: str, timeout_s: float) -> Iterator[Connection]:
+    def write_transaction(self, kept: KeptConnection, where: str, timeout_s: float) -> Iterator[Connection]:
         """Begin a transaction after those of earlier threads.
 
         A thread waits as long as the queue moves. Raises StoreLocked if no write has begun for `timeout_s`.

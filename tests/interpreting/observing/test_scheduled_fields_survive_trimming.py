@@ -43,7 +43,7 @@ class _TrackingDict(dict[str, Any]):
         return super().__getitem__(key)
 
     def get(self, key: str, default: Any = None) -> Any:
-        return self[key] if key in self else default  # noqa: SIM401
+        return self[key] if key in self else default
 
 
 def _tracking(value: Any, path: FieldPath, asked: set[FieldPath]) -> Any:

@@ -56,7 +56,7 @@ class ChangingApiServer(ThreadingHTTPServer):
         self.put(NAMESPACE, {"metadata": {"name": "kube-system"}})
 
     @contextmanager
-    def running(self) -> Iterator["ChangingApiServer"]:
+    def running(self) -> Iterator[ChangingApiServer]:
         """The server while it listens."""
         threading.Thread(target=self.serve_forever, args=(0.01,)).start()
         with self:

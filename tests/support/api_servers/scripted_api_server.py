@@ -122,7 +122,7 @@ class ScriptedApiServer:
         self.port: int = self._listener.getsockname()[1]
         self.url = f"{'http' if tls is None else 'https'}://127.0.0.1:{self.port}"
 
-    def answer(self, path: str, *replies: Answer | str) -> "ScriptedApiServer":
+    def answer(self, path: str, *replies: Answer | str) -> ScriptedApiServer:
         """Answer requests for `path` with `replies`, where a text names a recording."""
         self._answers[path] = [recorded(each) if isinstance(each, str) else each for each in replies]
         return self
@@ -140,7 +140,7 @@ class ScriptedApiServer:
         self._connections[-1].sendall(content)
 
     @contextmanager
-    def running(self) -> Iterator["ScriptedApiServer"]:
+    def running(self) -> Iterator[ScriptedApiServer]:
         """The server while it listens."""
         self._threads[0].start()
         try:

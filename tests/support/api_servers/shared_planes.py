@@ -112,7 +112,7 @@ def shared_api_server(
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> Generator[None, None, None]:
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> Generator[None]:
     """Put the tests of a control plane first, so that one worker runs them all on the same few planes.
 
     These tests often wait. Meanwhile the other workers keep the cores busy.

@@ -83,12 +83,12 @@ class MemoryCluster:
         )
         self._worker = Worker(self.cluster)
 
-    def apply(self, *manifests: Manifest) -> "MemoryCluster":
+    def apply(self, *manifests: Manifest) -> MemoryCluster:
         """Append `manifests` as one batch."""
         self.cluster.apply(manifests)
         return self
 
-    def wait(self, seconds: int) -> "MemoryCluster":
+    def wait(self, seconds: int) -> MemoryCluster:
         """Let time pass, doing what falls due."""
         self._worker.advance(self.clock, self.clock.now() + seconds * SECOND)
         return self

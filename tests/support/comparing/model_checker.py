@@ -263,14 +263,14 @@ class CheckedCluster(MemoryCluster):
         self.beside = ModelChecker(VIRTUAL_START_US)
         super().__init__(*manifests)
 
-    def append(self, *payloads: ev.Payload) -> "CheckedCluster":
+    def append(self, *payloads: ev.Payload) -> CheckedCluster:
         """Append `payloads` as one batch, and compare."""
         before = len(self.events)
         super().append(*payloads)
         self.beside.observe(self.state, self.events[before:])
         return self
 
-    def settle(self) -> "CheckedCluster":
+    def settle(self) -> CheckedCluster:
         """Go on until nothing would happen any more, and compare the waiting entities."""
         super().settle()
         self.beside.compare_at_rest(self.state, self.now)

@@ -65,7 +65,7 @@ class RoomSums:
         self.pods = [each for each in objects if each["kind"] == "Pod"]
         self.bound = list(filter(node_of, self.pods))
 
-    def at(self, horizon: str) -> "RoomSums":
+    def at(self, horizon: str) -> RoomSums:
         """Return the cluster without the Pods that are gone at `horizon`."""
         gone = [pod for pod in self.bound if not self.stays(pod, horizon)]
         return RoomSums([each for each in self.objects if each not in gone], self.pinning)

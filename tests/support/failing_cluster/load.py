@@ -33,7 +33,7 @@ class Scenario:
     has_other_scheduler: bool
 
     @classmethod
-    def draw(cls, random: Random) -> "Scenario":
+    def draw(cls, random: Random) -> Scenario:
         policy = GpuPolicy(
             hold_after_us=random.choice([30 * MINUTE, HOUR, 2 * HOUR]),
             hold_factor_millionths=random.choice([0, 1, 4]) * MILLION,

@@ -18,7 +18,7 @@ from support.objects.build import VIRTUAL_START_US
 DAYS = RUN_END // DAY
 
 
-def simulate(seed: int, days: float = DAYS) -> "Run":
+def simulate(seed: int, days: float = DAYS) -> Run:
     """The finished run. Any error that is raised has a note with the seed."""
     with (
         TemporaryDirectory(prefix="ganger-failures-") as folder,

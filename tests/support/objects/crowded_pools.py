@@ -40,7 +40,7 @@ class _Composite(NamedTuple):
     """A CompositePodGroup. Without a `minimum`, its policy is basic."""
 
     name: str
-    children: "list[_Leaf | _Composite]"
+    children: list[_Leaf | _Composite]
     minimum: int | None
     topology_key: str | None = None
 

@@ -81,13 +81,13 @@ def gangs_of(pods: dict[str, Manifest]) -> dict[str, list[Manifest]]:
 
 
 @contextmanager
-def real_cluster(folder: Path, *, controllers: str = "") -> Iterator["RealCluster"]:
+def real_cluster(folder: Path, *, controllers: str = "") -> Iterator[RealCluster]:
     with real_api_server(folder, controllers=controllers) as server:
         yield RealCluster(server, folder)
 
 
 @contextmanager
-def shared_cluster(folder: Path, *, controllers: str = "", forked: bool = True) -> Iterator["RealCluster"]:
+def shared_cluster(folder: Path, *, controllers: str = "", forked: bool = True) -> Iterator[RealCluster]:
     """For tests: the same on a shared control plane. See `forking.py` for what a fork cannot show."""
     with shared_api_server(folder, controllers=controllers) as server:
         yield RealCluster(server, folder, forked=forked and "GANGER" not in os.environ)

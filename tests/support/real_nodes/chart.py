@@ -78,7 +78,7 @@ def play(cluster: Cluster, node: Manifest, setup: Setup) -> Iterator[tuple[str, 
         yield NAME, ""
 
 
-def _play_mode(release: "_Release", mode: str, values: dict[str, str]) -> None:
+def _play_mode(release: _Release, mode: str, values: dict[str, str]) -> None:
     """The first gang fills the node. The second comes after ganger's Pod was deleted, and waits for it."""
     cluster, first, second = release.cluster, f"{mode}-first", f"{mode}-second"
 

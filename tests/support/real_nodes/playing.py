@@ -104,7 +104,7 @@ def _play(
     return "\n".join(faults)
 
 
-def _wait_for_step(step: Step, prefix: str) -> Generator[None, list[Manifest], None]:
+def _wait_for_step(step: Step, prefix: str) -> Generator[None, list[Manifest]]:
     end = time.monotonic() + STEP_TIMEOUT_S
     while True:
         text = describe_objects((yield), prefix)

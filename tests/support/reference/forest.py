@@ -22,7 +22,7 @@ class Tree:
 
     subject: str
     manifest: Manifest
-    children: "list[Tree]" = field(default_factory=list)
+    children: list[Tree] = field(default_factory=list)
     waiting: list[Manifest] = field(default_factory=list)
     running: list[tuple[Manifest, str]] = field(default_factory=list)
 
@@ -48,7 +48,7 @@ class Tree:
         topology = (self.manifest["spec"].get("schedulingConstraints") or {}).get("topology") or []
         return str(topology[0]["key"]) if topology else None
 
-    def leaves(self) -> "Iterator[Tree]":
+    def leaves(self) -> Iterator[Tree]:
         if self.is_leaf:
             yield self
         for child in self.children:

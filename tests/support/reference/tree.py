@@ -56,14 +56,14 @@ class Result:
     status: Status
     trials: list[Trial] = field(default_factory=list)
     placed: Placed = field(default_factory=list)
-    children: "list[Result]" = field(default_factory=list)
+    children: list[Result] = field(default_factory=list)
     found: Placed = field(default_factory=list)
 
     @property
     def succeeded(self) -> bool:
         return self.status.kind == SUCCESS
 
-    def each(self) -> "Iterator[Result]":
+    def each(self) -> Iterator[Result]:
         """It and all below it, parents first."""
         yield self
         for child in self.children:

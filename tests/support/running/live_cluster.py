@@ -31,23 +31,23 @@ class Live:
         """That of the newest event."""
         return self.cluster.state.position
 
-    def apply(self, *manifests: Manifest) -> "Live":
+    def apply(self, *manifests: Manifest) -> Live:
         """Create or update objects as one batch."""
         self.cluster.apply(manifests)
         return self
 
-    def delete(self, *subjects: str, grace: int | None = None) -> "Live":
+    def delete(self, *subjects: str, grace: int | None = None) -> Live:
         """Delete objects (`Pod/default/a`) as a user does."""
         targets = [subject.split("/", 1) for subject in subjects]
         self.cluster.delete([(kind_named(kind), key) for kind, key in targets], grace=grace)
         return self
 
-    def settle(self) -> "Live":
+    def settle(self) -> Live:
         """Go on, time passing, until nothing would happen any more."""
         self.worker.settle(self.clock)
         return self
 
-    def wait(self, seconds: int) -> "Live":
+    def wait(self, seconds: int) -> Live:
         """Let time pass, doing what falls due."""
         self.worker.advance(self.clock, self.clock.now() + seconds * SECOND)
         return self

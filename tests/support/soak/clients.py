@@ -53,7 +53,7 @@ class Writer:
             while not until.is_set():
                 try:
                     self._step()
-                except (httpx2.TransportError, Unanswered):
+                except httpx2.TransportError, Unanswered:
                     self._gangs.clear()
                     until.wait(_RETRY_S)
 

@@ -2,14 +2,14 @@
 
 import time
 from collections.abc import Callable
-from typing import Final, TypeAlias
+from typing import Final
 
 from support.soak.acknowledged import Acknowledged
 from support.soak.clients import watching, writing
 from support.soak.harness import PATIENCE_S, Harness
 from support.stores.postgres import Postgres
 
-Outage: TypeAlias = Callable[[Postgres, float], None]
+Outage = Callable[[Postgres, float], None]
 """Takes something away for so many seconds."""
 
 MOST_S: Final = 30

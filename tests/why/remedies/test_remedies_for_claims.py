@@ -174,7 +174,7 @@ def test_expected_device_and_volume_remedies_are_offered_and_start_gang(
     found = help_for(live.cluster, live.cluster.state, *GANG, now=live.clock.now(), budget=SearchBudget())
     texts = [Audience().render(proved.phrase) for proved in found.changes]
     assert len(texts) == len(beginnings), texts
-    assert all(map(str.startswith, texts, beginnings)), texts
+    assert all(map(str.startswith, texts, beginnings, strict=False)), texts
     for proved in found.changes:
         live = refused()
         assert starts_after(live.cluster, live.clock, *GANG, proved)

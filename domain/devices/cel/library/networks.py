@@ -2,14 +2,13 @@
 
 import re
 from ipaddress import IPv4Address, IPv4Interface, IPv6Address, IPv6Interface, ip_address, ip_interface
-from typing import TypeAlias
 
 from ganger.domain.devices.cel.errors import SelectorRuntimeError
 from ganger.domain.devices.cel.library.formatting import quote
 from ganger.domain.devices.cel.library.overloads import Signatures, make_succeeds_predicate
 
-_Address: TypeAlias = IPv4Address | IPv6Address
-_Cidr: TypeAlias = IPv4Interface | IPv6Interface
+type _Address = IPv4Address | IPv6Address
+type _Cidr = IPv4Interface | IPv6Interface
 
 
 def _parse_ip(text: str) -> _Address:

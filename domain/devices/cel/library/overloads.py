@@ -3,7 +3,6 @@
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from itertools import product
-from typing import TypeAlias
 
 from msgspec import Struct
 
@@ -11,7 +10,7 @@ from ganger.domain.devices.cel.errors import SelectorRuntimeError
 from ganger.domain.devices.cel.static_types import CelType, parse_type, substitute_variables, unify
 from ganger.domain.devices.cel.values import Value
 
-Function: TypeAlias = Callable[..., Value]
+Function = Callable[..., Value]
 
 
 class Metered(Struct, frozen=True):
@@ -20,7 +19,7 @@ class Metered(Struct, frozen=True):
     function: Function
 
 
-Signatures: TypeAlias = dict[str, Function | Metered | None]
+type Signatures = dict[str, Function | Metered | None]
 """By `name parameter ... -> result`. A method's name begins with a dot, and `|` separates alternatives.
 
 None stands for a special form of the compiler.
@@ -36,7 +35,7 @@ class CelOverload(Struct, frozen=True):
         """Return this overload's result type for the given argument types; None if it rejects them."""
         bound: dict[str, CelType] = {}
         fits = len(types) == len(self.parameters) and all(
-            map(partial(unify, bound=bound), self.parameters, types)
+            map(partial(unify, bound=bound), self.parameters, types, strict=False)
         )
         return substitute_variables(self.result, bound) if fits else None
 

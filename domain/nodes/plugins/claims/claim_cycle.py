@@ -9,7 +9,7 @@ The methods are named for the extension points of kube-scheduler.
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Hashable, Iterable, Mapping
-from typing import Generic, NamedTuple, Self, TypeAlias, TypeVar
+from typing import NamedTuple, Self
 
 from ganger.domain.devices.device_objects import DeviceObjects
 from ganger.domain.devices.resource_claims import ClaimEntry
@@ -19,10 +19,8 @@ from ganger.domain.nodes.node_columns import Mask, NodeColumns
 from ganger.domain.volumes.facts import VolumeNeeds
 from ganger.domain.volumes.objects import VolumeObjects
 
-ClaimStatuses: TypeAlias = tuple[tuple[str, str | None], ...]
+ClaimStatuses = tuple[tuple[str, str | None], ...]
 """`status.resourceClaimStatuses`: names of entries, each with the claim that was made for it, if any."""
-
-D = TypeVar("D", bound=Hashable)
 
 
 class ContainerRequest(NamedTuple):
@@ -60,7 +58,7 @@ class Claimant(NamedTuple):
     entries: tuple[ClaimEntry, ...] = ()
     generated: ClaimStatuses = ()
     extended: tuple[ContainerRequest, ...] = ()
-    group: "Claimant | None" = None
+    group: Claimant | None = None
 
     def claim_names_by_entry(self) -> dict[str, str | None]:
         """Map each `spec.resourceClaims` entry to its ResourceClaim's name, or None if it needs none.
@@ -123,7 +121,7 @@ class ReserveResult(NamedTuple):
     """The exceptions to `local`: further nodes for which Filter may answer differently."""
 
 
-class ClaimCycle(ABC, Generic[D]):
+class ClaimCycle[D: Hashable](ABC):
     """The state of a volume or device plugin during one scheduling cycle. D is its PreFilter result."""
 
     @abstractmethod

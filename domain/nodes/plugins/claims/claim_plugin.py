@@ -1,16 +1,17 @@
 """The base classes of the volume and device plugins. `claim_cycle.py` has their state in a cycle."""
 
 from abc import abstractmethod
-from typing import ClassVar, Generic
+from collections.abc import Hashable
+from typing import ClassVar
 
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.nodes.node_columns import Points
-from ganger.domain.nodes.plugins.claims.claim_cycle import Claimant, ClaimCluster, ClaimCycle, D
+from ganger.domain.nodes.plugins.claims.claim_cycle import Claimant, ClaimCluster, ClaimCycle
 from ganger.domain.nodes.plugins.plugin import Filter
 from ganger.domain.nodes.plugins.score_plugin import Score
 
 
-class ClaimPlugin(Filter, Generic[D]):
+class ClaimPlugin[D: Hashable](Filter):
     """A filter that reads the claims of a Pod. It is asked only about Pods with volumes or devices."""
 
     timeout: ClassVar[str] = ""

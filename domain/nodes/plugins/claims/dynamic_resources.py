@@ -7,7 +7,7 @@ Source: kube-scheduler 1.37, DynamicResources.
 from collections import ChainMap
 from collections.abc import Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import NamedTuple, Self, TypeAlias
+from typing import NamedTuple, Self
 
 import msgspec
 from msgspec.structs import replace
@@ -102,7 +102,7 @@ def resource_claims_of_pod(pod: Claimant, claims: Mapping[str, ResourceClaimFact
     return list(by_key.values())
 
 
-_Specs: TypeAlias = tuple[ClaimedDevices, ...]
+_Specs = tuple[ClaimedDevices, ...]
 
 
 class DeviceDemand(NamedTuple):

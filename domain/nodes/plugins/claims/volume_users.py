@@ -1,15 +1,15 @@
 """The Pods with volumes on each node, as one cycle sees them."""
 
-from collections.abc import Mapping
+from collections.abc import Hashable, Mapping
 from typing import Self
 
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.nodes.plugins.claims.claim_cycle import Claimant, ClaimCluster, ClaimCycle, D, PodRefused
+from ganger.domain.nodes.plugins.claims.claim_cycle import Claimant, ClaimCluster, ClaimCycle, PodRefused
 from ganger.domain.volumes.facts import VolumeClaimFacts, VolumeNeeds
 from ganger.domain.volumes.objects import VolumeObjects
 
 
-class VolumeUsersCycle(ClaimCycle[D]):
+class VolumeUsersCycle[D: Hashable](ClaimCycle[D]):
     """Base for plugins that read other Pods' volumes. Tracks the Pods added or removed in a cycle."""
 
     def __init__(self, cluster: ClaimCluster) -> None:

@@ -1,7 +1,7 @@
 """VolumeZone: a node must be in the zone and the region that the labels of a bound volume name."""
 
 from collections.abc import Iterable
-from typing import Self, TypeAlias
+from typing import Self
 
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.node_selectors import Requirement
@@ -20,7 +20,7 @@ from ganger.domain.volumes.topology import is_node_in_zones, zone_requirements
 
 OTHER_ZONE = "node(s) had no available volume zone"
 
-Zones: TypeAlias = tuple[Requirement, ...]
+Zones = tuple[Requirement, ...]
 
 
 class VolumeZone(ClaimPlugin[Zones]):

@@ -37,11 +37,11 @@ class TypeFault(msgspec.Struct, frozen=True, kw_only=True):
     fields: tuple[str, ...] = ()
     struct: str = ""
 
-    def with_item_path_prefix(self, key: int | str) -> "TypeFault":
+    def with_item_path_prefix(self, key: int | str) -> TypeFault:
         """Return a copy with a list index or map key prepended to its path."""
         return replace(self, path=(key, *self.path))
 
-    def with_field_path_prefix(self, name: str, struct: str) -> "TypeFault":
+    def with_field_path_prefix(self, name: str, struct: str) -> TypeFault:
         """Return a copy with the enclosing struct's field name prepended to its path."""
         path, fields = (name, *self.path), (name, *self.fields)
         return replace(self, path=path, fields=fields, struct=self.struct or struct)

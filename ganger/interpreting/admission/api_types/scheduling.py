@@ -207,7 +207,7 @@ class CompositePodGroupTemplate(SchedulingStruct):
     priority: Int32 | None = None
     preemption_policy: str | None = None
     pod_group_templates: list[PodGroupTemplate] | None = None
-    composite_pod_group_templates: "list[CompositePodGroupTemplate] | None" = None
+    composite_pod_group_templates: list[CompositePodGroupTemplate] | None = None
 
 
 class TypedLocalObjectReference(SchedulingStruct):

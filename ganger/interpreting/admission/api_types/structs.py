@@ -18,7 +18,6 @@ from typing import (
     ClassVar,
     NamedTuple,
     Self,
-    TypeVar,
     Union,
     dataclass_transform,
     get_args,
@@ -204,10 +203,7 @@ def plain_value_for_error(value: Any) -> Any:
     return [plain_value_for_error(item) for item in value] if isinstance(value, list) else value
 
 
-M = TypeVar("M", bound=Struct)
-
-
-def decode(struct: type[M], kind: Kind, version: str, manifest: Mapping[str, Any]) -> M:
+def decode[M: Struct](struct: type[M], kind: Kind, version: str, manifest: Mapping[str, Any]) -> M:
     """Decode `manifest` into `struct`. Raises BadRequest, with Kubernetes' text, for a wrong type."""
     try:
         return struct.read(manifest)

@@ -2,17 +2,15 @@
 
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
-from typing import TypeAlias, TypeVar
 
 from ganger.domain.errors import FieldError
 from ganger.interpreting.admission import faults, names
 from ganger.interpreting.admission.api_types.structs import Struct, json_field_name, plain_value_for_error
 
-Faults: TypeAlias = Iterable[FieldError]
-NameForm: TypeAlias = Callable[[str], Iterable[str]]
+Faults = Iterable[FieldError]
+type NameForm = Callable[[str], Iterable[str]]
 """A validator from `names`: it returns the error messages for a name."""
 
-_Item = TypeVar("_Item")
 _LONGEST_DRIVER = 63
 
 _IDENTIFIER = re.compile("[A-Za-z_][A-Za-z0-9_]*")
@@ -25,7 +23,7 @@ _LONGEST_IDENTIFIER = 32
 _LONGEST_POOL = 253
 
 
-def items_with_paths(path: str, items: Sequence[_Item] | None) -> Iterator[tuple[str, _Item]]:
+def items_with_paths[Item](path: str, items: Sequence[Item] | None) -> Iterator[tuple[str, Item]]:
     return ((f"{path}[{index}]", item) for index, item in enumerate(items or ()))
 
 

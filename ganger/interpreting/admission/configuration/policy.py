@@ -31,7 +31,7 @@ _DURATIONS: Final = {
 
 
 def parse_gpu_policy_settings(
-    section: "Ganger", profiles: Sequence[Profile], errors: list[FieldError], notes: list[str]
+    section: Ganger, profiles: Sequence[Profile], errors: list[FieldError], notes: list[str]
 ) -> GpuPolicy | None:
     """Parse the settings of the `gpu` policy; return None if another policy is selected.
 

@@ -6,7 +6,7 @@ an error. Source: kube-scheduler 1.37, pkg/scheduler/apis/config.
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -53,9 +53,6 @@ _IGNORED_FIELDS = {
     "enable_contention_profiling": "there is no such endpoint",
     "delay_cache_until_active": "there is no cache to fill",
 }
-
-S = TypeVar("S", bound=Struct)
-T = TypeVar("T", bound=msgspec.Struct)
 
 
 @dataclass(frozen=True)
@@ -235,7 +232,7 @@ def _initial_and_max_backoff(read: KubeSchedulerConfiguration) -> tuple[int, int
     return (1 if initial is None else initial, 10 if longest is None else longest)
 
 
-def _decode_struct(struct: type[S], value: Any, path: str, errors: list[FieldError]) -> S | None:
+def _decode_struct[S: Struct](struct: type[S], value: Any, path: str, errors: list[FieldError]) -> S | None:
     """Decode `value` into `struct`; None if a type is wrong. Appends the errors to `errors`."""
     try:
         typed = struct.read(value)
@@ -255,7 +252,7 @@ def _type_fault_to_error(fault: TypeFault, path: str) -> FieldError:
     return faults.invalid(path.removeprefix("."), fault.value, fault.rule)
 
 
-def _build_omitting_defaults(struct: type[T], **fields: Any) -> T:
+def _build_omitting_defaults[T: msgspec.Struct](struct: type[T], **fields: Any) -> T:
     """Instantiate `struct` from only the non-default values, so that its JSON omits the defaults."""
     defaults = {field.name: field.default for field in msgspec.structs.fields(struct)}
     return struct(**{name: value for name, value in fields.items() if value != defaults[name]})

@@ -71,7 +71,7 @@ class TreeNode(ExplanationPart, frozen=True, kw_only=True):
     """True if the last attempt refused a group above before it tried this group. Otherwise left out."""
     terminating: int | UnsetType = UNSET
     """How many of the `scheduled` members are terminating. Left out if 0."""
-    children: "tuple[TreeNode, ...]" = ()
+    children: tuple[TreeNode, ...] = ()
     """The groups directly below this group."""
 
     @property

@@ -52,7 +52,7 @@ class GangMember(msgspec.Struct, frozen=True, array_like=True, gc=False):
     declines_gang: bool = False
 
     @property
-    def without_creation_time(self) -> "GangMember":
+    def without_creation_time(self) -> GangMember:
         """A copy that is equal for all Pods of one template."""
         return msgspec.structs.replace(self, created="") if self.created else self
 

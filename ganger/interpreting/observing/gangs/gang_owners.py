@@ -89,7 +89,7 @@ class BatchJobProgress(msgspec.Struct, frozen=True, array_like=True, gc=False):
     placed: int = 0
     """The most Pods of its gang that had got a node together with its own, in this run."""
 
-    def merged_with_earlier(self, before: "BatchJobProgress") -> "BatchJobProgress":
+    def merged_with_earlier(self, before: BatchJobProgress) -> BatchJobProgress:
         """Return this progress with the history from an earlier observation of the same Job.
 
         Suspending the Job resets its count of placed Pods, unless indexes have failed.

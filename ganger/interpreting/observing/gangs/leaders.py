@@ -70,7 +70,7 @@ def follower_spec_of_lws(facts: JobFacts) -> FollowerSpec | None:
         return FollowerSpec(
             domains.topology if domains else "", "" if leader == worker else _defaulted_spec_json(worker)
         )
-    except (GangerError, ValueError):
+    except GangerError, ValueError:
         return None
 
 

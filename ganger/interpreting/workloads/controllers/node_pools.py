@@ -110,7 +110,7 @@ class NodePool(NamedTuple):
         lacking = (name for name, _ in shape.requests if "/" in name and name not in self.limits)
         return 0 if all(any(each.get(name) for each in sizes) for name in lacking) else 1 + bool(self.nodes)
 
-    def with_other_pods(self, others: Mapping[PodShape, int]) -> "NodePool":
+    def with_other_pods(self, others: Mapping[PodShape, int]) -> NodePool:
         """Return the pool with the exact requests of more Pods in use. They may share nodes of any size."""
         used = Counter[str]()
         for shape, number in others.items():
@@ -216,7 +216,7 @@ def _read_node_pools(state: State, without: Collection[str]) -> list[NodePool] |
             each for each in manifests if ManifestSection(each).at("spec").number("replicas", None) is None
         )
         return [_read_node_pool(each, nodes, _busy_nodes(state)) for each in scaling]
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         return None
 
 

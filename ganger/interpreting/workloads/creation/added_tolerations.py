@@ -121,7 +121,7 @@ def _taints_of_pool(pool: Mapping[str, Any]) -> list[Taint]:
     try:
         taints = ManifestSection(pool).at("spec", "template", "spec").items_of("taints")
         return [parse_taint(each.fields) for each in taints]
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         return []  # the answer says that a NodePool is not understood, and blames none of its taints
 
 
@@ -186,5 +186,5 @@ def _template_lacks_toleration(reader: JobReader, job: ReadObject, pod: Pod, add
             not spec or spec.get("runtimeClassName") or added in _tolerations_in(spec) for spec in specs
         )
         return not any(could_give) and any(added.key in _requested_extended_resources(spec) for spec in specs)
-    except (ValueError, AttributeError, TypeError):
+    except ValueError, AttributeError, TypeError:
         return False  # an invalid job shows nothing, and `why` explains what is wrong with it

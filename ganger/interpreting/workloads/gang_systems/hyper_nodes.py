@@ -50,7 +50,7 @@ def hyper_node_by_node(state: State, topology: Mapping[str, Any]) -> dict[str, s
                 nodes[name] = {
                     node for member in spec.members for node in _nodes_of_member(state, member, nodes)
                 }
-    except (KeyError, TypeError, ValueError, re.error):
+    except KeyError, TypeError, ValueError, re.error:
         return None
     return {node: name for name, some in nodes.items() for node in some} if all(nodes.values()) else None
 

@@ -9,13 +9,13 @@ import hashlib
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from copy import deepcopy
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from ganger.domain.kube.kinds import POD_GROUP, WORKLOAD, Kind
 from ganger.interpreting.workloads.jobs.group_requests import group_size
 from ganger.interpreting.workloads.jobs.reader import GroupRequest, JobFacts
 
-_Manifest: TypeAlias = dict[str, Any]
+_Manifest = dict[str, Any]
 
 _LONGEST_LABEL: Final = 63
 _LONGEST_JOB_NAME: Final = 150

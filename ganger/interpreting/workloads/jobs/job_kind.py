@@ -6,7 +6,7 @@ can have secrets, and text is stored only of Pod templates and of fields whose n
 
 import re
 from collections.abc import Iterator, Mapping
-from typing import Annotated, Any, Final, Literal, TypeAlias
+from typing import Annotated, Any, Final, Literal
 
 import msgspec
 
@@ -32,7 +32,7 @@ ROOT: Final = "$"
 ITSELF: Final = "."
 """The path of the template of a role that has `metadata` and `spec` itself."""
 
-Steps: TypeAlias = tuple[str, ...]
+Steps = tuple[str, ...]
 """A path: names of fields, EACH_VALUE and EACH_ITEM. With ROOT first, it starts at the job, not at a role."""
 
 _PATH: Final = re.compile(r"\$?(?:\.(?:[A-Za-z_][\w-]*|\*)|\[\*\]){1,16}", re.ASCII)

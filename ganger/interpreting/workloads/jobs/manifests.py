@@ -1,14 +1,12 @@
 """Reads the fields of a job's manifest. No API server has checked a file, so each value is checked here."""
 
 from collections.abc import Mapping
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.interpreting.findings.finding import Quoted
 from ganger.interpreting.workloads.jobs.reader import FieldPath, PodRole
-
-_T = TypeVar("_T")
 
 _LARGEST: Final = 2**63 - 1
 TYPE_NAMES: Final[Mapping[type, str]] = {
@@ -44,14 +42,14 @@ class ManifestSection(NamedTuple):
     fields: Mapping[str, Any]
     path: FieldPath = ()
 
-    def at(self, *names: str) -> "ManifestSection":
+    def at(self, *names: str) -> ManifestSection:
         """Return the nested object at `names`; an empty one if it is left out."""
         found = self
         for name in names:
             found = ManifestSection(found._typed_field(name, dict) or {}, (*found.path, name))
         return found
 
-    def items_of(self, name: str) -> list["ManifestSection"]:
+    def items_of(self, name: str) -> list[ManifestSection]:
         """Return the objects of the list `name`."""
         items = self._typed_field(name, list) or []
         if not all(isinstance(item, dict) for item in items):
@@ -60,7 +58,7 @@ class ManifestSection(NamedTuple):
             )
         return [ManifestSection(item, (*self.path, name, index)) for index, item in enumerate(items)]
 
-    def required_items(self, name: str) -> list["ManifestSection"]:
+    def required_items(self, name: str) -> list[ManifestSection]:
         if not (items := self.items_of(name)):
             raise field_value_error(format_path((*self.path, name)), "Required value")
         return items
@@ -68,7 +66,7 @@ class ManifestSection(NamedTuple):
     def text(self, name: str) -> str:
         return self._typed_field(name, str) or ""
 
-    def number(self, name: str, default: _T) -> int | _T:
+    def number[T](self, name: str, default: T) -> int | T:
         value = self._typed_field(name, int)
         if value is not None and not 0 <= value <= _LARGEST:
             raise self.invalid_value_error(name, "must be at least 0" if value < 0 else "is too large")
@@ -137,7 +135,7 @@ class ManifestSection(NamedTuple):
         shown = "" if isinstance(value, dict | list) else f"{text!s:.60}: "
         return field_value_error(format_path((*self.path, name)), f"Invalid value: {shown}{rule}")
 
-    def _typed_field(self, name: str, expected: type[_T]) -> _T | None:
+    def _typed_field[T](self, name: str, expected: type[T]) -> T | None:
         value = self.fields.get(name)
         if value is not None and type(value) is not expected:
             raise self.invalid_value_error(name, f"must be {TYPE_NAMES[expected]}")

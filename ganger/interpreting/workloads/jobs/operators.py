@@ -87,7 +87,7 @@ def watched_namespaces(name: str, text: bytes | msgspec.Raw) -> dict[str, Any]:
     try:
         home = str(deployment["metadata"]["namespace"])
         containers = msgspec.convert(deployment["spec"]["template"]["spec"]["containers"], list[_Container])
-    except (KeyError, TypeError, msgspec.ValidationError):
+    except KeyError, TypeError, msgspec.ValidationError:
         return {}  # no API server has accepted it, so it says nothing about a program that runs
     operator = next(
         (each for each in OPERATORS.values() if each.flags and each.matches_name(name)), _ANY_OTHER

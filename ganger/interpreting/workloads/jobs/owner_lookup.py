@@ -6,7 +6,7 @@ and end with it. An entry also has the uid, since a reader may still ask about a
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Any, NamedTuple, Protocol, TypeAlias
+from typing import Any, NamedTuple, Protocol
 
 from ganger.domain.kube.uids import PackedUid
 from ganger.domain.objects import Group, Pod
@@ -14,8 +14,8 @@ from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import MANIFESTS_AT_A_TIME
 from ganger.interpreting.workloads.jobs.owners import OwnerMetadata
 
-ManifestsAt: TypeAlias = Callable[[Sequence[int]], Mapping[int, Mapping[str, Any]]]
-_OwnerCache: TypeAlias = dict[int, tuple[PackedUid, OwnerMetadata]]
+ManifestsAt = Callable[[Sequence[int]], Mapping[int, Mapping[str, Any]]]
+_OwnerCache = dict[int, tuple[PackedUid, OwnerMetadata]]
 
 
 class _HasState(Protocol):
@@ -45,7 +45,7 @@ class OwnerLookup(NamedTuple):
     copied_at: int | None = None
 
     @classmethod
-    def for_cluster(cls, cluster: LoggedCluster) -> "OwnerLookup":
+    def for_cluster(cls, cluster: LoggedCluster) -> OwnerLookup:
         """Build a lookup with the owner cache that a cluster shares with its copies."""
         return cls(cluster.manifests_at, _owner_cache_of(cluster.original.state), cluster.copied_at)
 

@@ -66,7 +66,7 @@ class OwnerMetadata(NamedTuple):
     """Whether the object is a DaemonSet Pod or a mirror Pod."""
 
     @classmethod
-    def from_metadata(cls, metadata: Mapping[str, Any]) -> "OwnerMetadata":
+    def from_metadata(cls, metadata: Mapping[str, Any]) -> OwnerMetadata:
         """Read the owners and job labels in `metadata`. Ignore a Node as the owner of a mirror Pod."""
         labels = metadata.get("labels") or {}
         references = sorted(

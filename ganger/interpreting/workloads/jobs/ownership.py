@@ -54,11 +54,11 @@ class JobNode:
         self.is_in_cycle = False
 
     @property
-    def owner_chain(self) -> list["JobNode"]:
+    def owner_chain(self) -> list[JobNode]:
         """This node and all its ancestors, upward."""
         return [self] if self.parent is None else [self, *self.parent.owner_chain]
 
-    def subtree(self) -> Iterator["JobNode"]:
+    def subtree(self) -> Iterator[JobNode]:
         yield self
         for child in self.children:
             yield from child.subtree()
@@ -154,7 +154,7 @@ class OwnershipIndex(OwnerChains):
         self,
         namespace: str,
         read: Mapping[tuple[str, str], ReadObject],
-        owned: Mapping[str, "_RecordWithOwners"],
+        owned: Mapping[str, _RecordWithOwners],
         refused: Sequence[OwnerRef],
     ) -> None:
         self.node_of: dict[str, JobNode] = {}
@@ -179,7 +179,7 @@ class OwnershipIndex(OwnerChains):
             jobs.setdefault(node.ref, node)
         return jobs
 
-    def _add(self, owned: Iterable["_RecordWithOwners"]) -> None:
+    def _add(self, owned: Iterable[_RecordWithOwners]) -> None:
         """File Pods and groups under their owners."""
         direct: dict[OwnerMetadata, JobNode | None] = {}
         for record, maker in owned:
@@ -191,7 +191,7 @@ class OwnershipIndex(OwnerChains):
                 node.records.append(record)
                 self.node_of[record.subject] = node
 
-    def follow(self, changes: Sequence["_Change"], makers: OwnerLookup) -> bool:
+    def follow(self, changes: Sequence[_Change], makers: OwnerLookup) -> bool:
         """File new and changed records. Return False if the index must be built again instead."""
         added, changed = [], {}
         owned = makers.pair_with_owners([each.record for each in changes])

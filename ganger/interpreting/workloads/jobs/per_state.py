@@ -2,22 +2,19 @@
 
 from collections.abc import Callable
 from functools import wraps
-from typing import Concatenate, ParamSpec, TypeVar
+from typing import Concatenate
 
 from ganger.domain.state.state import State
 
-_P = ParamSpec("_P")
-_T = TypeVar("_T")
 
-
-def once_per_state(compute: Callable[Concatenate[State, _P], _T]) -> Callable[Concatenate[State, _P], _T]:
+def once_per_state[**P, T](compute: Callable[Concatenate[State, P], T]) -> Callable[Concatenate[State, P], T]:
     """Cache the result of `compute` for each State and position.
 
     Further arguments must make no difference to the result. It is shared, so it must not be changed.
     """
 
     @wraps(compute)
-    def cached_compute(state: State, /, *args: _P.args, **kwargs: _P.kwargs) -> _T:
+    def cached_compute(state: State, /, *args: P.args, **kwargs: P.kwargs) -> T:
         return state.cached(compute, state.position, lambda: compute(state, *args, **kwargs))
 
     return cached_compute

@@ -300,7 +300,7 @@ class JobPart(NamedTuple):
 
     ref: Ref
     uid: str
-    reader: "JobReader | None" = None
+    reader: JobReader | None = None
     manifest: Mapping[str, Any] | None = None
     facts: JobFacts | None = None
     problem: str = ""

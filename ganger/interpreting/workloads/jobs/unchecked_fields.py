@@ -6,7 +6,7 @@ Their values are not stored. A log has only their paths, in the field UNCHECKED.
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain, islice
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import msgspec
 
@@ -23,7 +23,7 @@ from ganger.interpreting.workloads.trimming.trimmed_objects import RETAINED_ANNO
 
 UNCHECKED: Final = "uncheckedFields"
 
-_Tree: TypeAlias = Fields | FieldContent | None
+type _Tree = Fields | FieldContent | None
 
 _MAX_PATHS: Final = 8
 _MAX_PATH_LENGTH: Final = 200

@@ -67,7 +67,7 @@ class LoggedJob:
             if has_changed:
                 self._note_demand()
 
-    def begin_with(self, declaring: "LoggedJob", since: int) -> None:
+    def begin_with(self, declaring: LoggedJob, since: int) -> None:
         """Put the wait of the job that declares this gang, from the time `since`, before the gang's life."""
         if self._created == LATEST:  # the gang was never created
             self._end_without_status = declaring.reported

@@ -78,7 +78,7 @@ class Run(NamedTuple):
     waited: int
     stops: tuple[Stop, ...]
 
-    def continued_by(self, later: "Run") -> "Run":
+    def continued_by(self, later: Run) -> Run:
         return self._replace(
             ended=later.ended, size=max(self.size, later.size), stops=self.stops + later.stops
         )
@@ -119,7 +119,7 @@ class JobLife(NamedTuple):
         waits = takewhile(lambda each: each.is_wait, reversed(self.periods))
         return min((each.since for each in waits), default=None)
 
-    def as_seen(self) -> "JobLife":
+    def as_seen(self) -> JobLife:
         """Return this life with the periods of its standings, which are those of a story."""
         ends = [*(each.since for each in self.standings[1:]), LATEST]
         periods = [

@@ -152,7 +152,7 @@ def _parse_status(text: str, at: int) -> AutoscalerStatus:
                 )
         (document,) = read_documents(text, STATUS_NAME)
         groups = sorted(map(_parse_group, document.value.get("nodeGroups") or ()), key=lambda each: each.name)
-    except (BadRequest, TypeError, ValueError, msgspec.ValidationError):
+    except BadRequest, TypeError, ValueError, msgspec.ValidationError:
         return AutoscalerStatus()  # such as the plain text of old versions, which still shows an autoscaler
     return AutoscalerStatus(
         groups=tuple(groups), health=_code_at(document.value, "clusterWide.health.status")

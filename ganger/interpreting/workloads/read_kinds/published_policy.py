@@ -92,7 +92,7 @@ def parse_published_policy(text: str) -> PublishedPolicy | None:
     """Return the policy in the annotation of a Lease; None if it is invalid or unknown."""
     try:
         found = msgspec.json.decode(text, type=PublishedPolicy)
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return None
     return found if found.policy in POLICIES else None
 

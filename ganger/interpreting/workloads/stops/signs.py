@@ -5,7 +5,7 @@ A sign is read from one object alone. Whether the Pod then ended, or was being d
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import msgspec
 from msgspec import UNSET
@@ -32,9 +32,9 @@ from ganger.interpreting.workloads.reporters import disruptions, kubelet
 from ganger.interpreting.workloads.reporters.disruptions import DEACTIVATED
 from ganger.interpreting.workloads.trimming.verdicts import EVENT
 
-SubjectSign: TypeAlias = tuple[str, str, StopSign]
+SubjectSign = tuple[str, str, StopSign]
 """The subject and the uid of an object, and a sign about it. An unknown uid is empty, or is the key."""
-_StatusReader: TypeAlias = Callable[[ManifestSection, int], Iterable[StopSign]]
+type _StatusReader = Callable[[ManifestSection, int], Iterable[StopSign]]
 
 POD_COLLECTOR: Final = "podgc"
 """The actor that ends the Pods of a deleted node in a simulated cluster. It writes no condition."""

@@ -2,7 +2,7 @@
 
 import enum
 from collections.abc import Callable, Mapping
-from typing import Any, Final, NamedTuple, TypeAlias, get_args
+from typing import Any, Final, NamedTuple, get_args
 
 import msgspec
 
@@ -35,7 +35,7 @@ class FieldContent(enum.Enum):
     """A part of a PodTemplateSpec. It is trimmed like a whole one."""
 
 
-Fields: TypeAlias = Mapping[str, "Fields | FieldContent"]
+type Fields = Mapping[str, Fields | FieldContent]
 """The retained fields of an object, or of each item of a list. The key `*` stands for any other key."""
 
 CONDITIONS: Final[Fields] = {
@@ -61,7 +61,7 @@ SLICE_LAYERS: Final = "kueue.x-k8s.io/podset-slice-required-topology-constraints
 """Of a Pod template, too. Its value is a list in JSON."""
 
 
-def fields(plain: str = "", names: str = "", **others: "Fields | FieldContent") -> Fields:
+def fields(plain: str = "", names: str = "", **others: Fields | FieldContent) -> Fields:
     """Declare the fields to store. Redaction leaves `plain` fields alone, and hides those in `names`."""
     return {
         **dict.fromkeys(plain.split(), FieldContent.PLAIN),

@@ -158,7 +158,7 @@ def best_effort_object_key(source: Source) -> str:
     """Return `namespace/name` of a possibly malformed object, safe for a database index; else empty."""
     try:
         metadata = decode_as(source, _Named).metadata
-    except (msgspec.DecodeError, RecursionError, UnicodeError):
+    except msgspec.DecodeError, RecursionError, UnicodeError:
         return ""
     return to_indexable_key("/".join(str(part) for part in (metadata.namespace, metadata.name) if part))
 

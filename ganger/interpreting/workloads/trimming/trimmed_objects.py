@@ -6,7 +6,7 @@ not what it should be.
 """
 
 from decimal import Decimal
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import msgspec
 
@@ -26,8 +26,8 @@ from ganger.interpreting.workloads.message_masking import mask_message
 from ganger.interpreting.workloads.reporters.kai import EVICTION_ANNOTATIONS
 from ganger.interpreting.workloads.trimming.required_topologies import REQUIRED_TOPOLOGY_ANNOTATIONS
 
-Quantity: TypeAlias = str | int | float
-Source: TypeAlias = msgspec.Raw | bytes | dict[str, Any]
+Quantity = str | int | float
+Source = msgspec.Raw | bytes | dict[str, Any]
 """An object as JSON, or as plain data."""
 
 KAI_MINIMUM: Final = "kai.scheduler/batch-min-member"

@@ -7,7 +7,7 @@ a template lacks is no fault, but a reason to doubt. Source: Kubernetes 1.34; th
 import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from ganger.domain.errors import BadRequest, FieldError
 from ganger.domain.kube.kinds import POD
@@ -46,7 +46,6 @@ from ganger.interpreting.workloads.validation.templates import (
 )
 from ganger.interpreting.workloads.validation.wrong_types import wrong_type_faults
 
-_S = TypeVar("_S", bound=Struct)
 _Readers = Mapping[str, JobReader]
 
 _MAX_LISTED_FAULTS: Final = 3
@@ -290,7 +289,7 @@ def _built_in_kind_faults(manifest: Mapping[str, Any]) -> Faults:
     )
 
 
-def _parse_and_validate(struct: type[_S], value: Any, check: Callable[[_S], Faults]) -> Faults:
+def _parse_and_validate[S: Struct](struct: type[S], value: Any, check: Callable[[S], Faults]) -> Faults:
     """Parse and validate a value; return its type errors, or else its unknown fields and other errors."""
     try:
         made = struct.read(value)

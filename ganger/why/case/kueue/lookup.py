@@ -9,7 +9,7 @@ if TYPE_CHECKING:
     from ganger.why.case.kueue.queued_workload import QueuedWorkload
 
 
-def queued_workload(case: Case) -> "QueuedWorkload | None":
+def queued_workload(case: Case) -> QueuedWorkload | None:
     """Return the job's Kueue Workload; None if it has none, has ended, or no ClusterQueue was read."""
     if CLUSTER_QUEUE.name not in case.state.read_objects:
         return None

@@ -354,7 +354,7 @@ class QueuedWorkload:
 
     # Other Workloads
 
-    def for_other_workload(self, workload: KueueWorkload) -> "QueuedWorkload":
+    def for_other_workload(self, workload: KueueWorkload) -> QueuedWorkload:
         return QueuedWorkload(self.case, self.queues, workload, ())
 
     @cached_property

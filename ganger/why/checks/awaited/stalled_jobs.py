@@ -194,7 +194,7 @@ def _diagnose_leftover_workload(case: Case, workload: Ref, clause: Phrase) -> St
     return StalledJob(case.ref, clause, _delete_workload_remedy(workload), inquiry)
 
 
-def dead_workload_of(case: Case) -> "DeadWorkload | None":
+def dead_workload_of(case: Case) -> DeadWorkload | None:
     """Return the job's Workload if it keeps its quota after an eviction, or after its Pods have failed."""
     if KUEUE_WORKLOAD.name not in case.state.read_objects:
         return None
@@ -205,7 +205,7 @@ def dead_workload_of(case: Case) -> "DeadWorkload | None":
     return None if workload is None else dead.get(workload.key)
 
 
-def describe_dead_workload(case: Case, dead: "DeadWorkload") -> StalledJob:
+def describe_dead_workload(case: Case, dead: DeadWorkload) -> StalledJob:
     """Return the StalledJob for the job of `case`, whose Workload is `dead`."""
     limit = describe_job_time_limit(case)
     until = f" until {limit}" if limit else ""
@@ -219,7 +219,7 @@ def describe_dead_workload(case: Case, dead: "DeadWorkload") -> StalledJob:
     return stalled._replace(after_deletion=f"Kueue then {effect}")
 
 
-def _effect_of_workload_deletion(case: Case, dead: "DeadWorkload") -> str | None:
+def _effect_of_workload_deletion(case: Case, dead: DeadWorkload) -> str | None:
     """Return what Kueue does once a dead Workload is deleted; None if that would harm, or would not last.
 
     A deactivated job would start again, and a job with a prebuilt Workload would never get another.

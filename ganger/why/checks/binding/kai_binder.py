@@ -169,5 +169,5 @@ def kai_last_start_time(gang: Mapping[str, Any]) -> int:
     """Return KAI's last start time of a gang, from its annotation, in microseconds; 0 if unknown."""
     try:
         return parse_rfc3339(gang["metadata"]["annotations"][KAI_LAST_START])
-    except (KeyError, ValueError):  # KAI ignores a time that it cannot read, too
+    except KeyError, ValueError:  # KAI ignores a time that it cannot read, too
         return 0

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.wording import by_count, first_few, its_pods_clause
@@ -36,7 +36,7 @@ class OfNodes:
     rest: str = ""
 
 
-Cause: TypeAlias = Phrase | OfPods | OfNodes
+Cause = Phrase | OfPods | OfNodes
 
 
 class PodFault(NamedTuple):

@@ -82,7 +82,7 @@ class MissedRunsCheck(Check):
             yield _zero_deadline_finding(top)
 
 
-def _diagnose_missed_run(case: Case, top: JobPart, runs: "CronRuns", due: int) -> Finding:
+def _diagnose_missed_run(case: Case, top: JobPart, runs: CronRuns, due: int) -> Finding:
     assert top.manifest is not None
     assert top.facts is not None
     missed = f"it has missed its {'runs since' if runs.misses_more else 'run of'} {rfc3339(due)}"
@@ -169,7 +169,7 @@ def _controller_warning_finding(case: Case, top: JobPart, missed: str, said: Quo
     return replace(found, said=said, results_from=(Stage.CREATION,))
 
 
-def _unexplained_miss_finding(case: Case, top: JobPart, runs: "CronRuns", missed: str) -> Finding:
+def _unexplained_miss_finding(case: Case, top: JobPart, runs: CronRuns, missed: str) -> Finding:
     assert top.manifest is not None
     spec = top.manifest["spec"]
     zone = "" if "TZ=" in spec["schedule"] else f" in {spec.get('timeZone') or 'UTC'}"

@@ -68,7 +68,7 @@ def _usage_of_known_pods(case: Case, quota: Json, *, with_deleted: bool) -> Quot
     )
     records, prefix = list(case.state.pods.values()), f"{case.ref.namespace}/"
     counted, use = last[0] if last else ([], _NO_USE)
-    if len(counted) > len(records) or not all(map(is_, counted, records)):
+    if len(counted) > len(records) or not all(map(is_, counted, records, strict=False)):
         counted, use = [], _NO_USE
     new = [
         pod

@@ -142,7 +142,7 @@ def _planned_pods_fit_findings(case: Case, status: Effect) -> Iterator[Finding]:
         yield replace(finding, agrees=_agreement_with_queue(dry_run))
 
 
-def _decide_plan(plan: "PlannedJob") -> DryRunDecision | None:
+def _decide_plan(plan: PlannedJob) -> DryRunDecision | None:
     if plan.entity is None or plan.entity.gate is not None:
         return None
     before = plan.trial.state
@@ -169,7 +169,7 @@ def _gating_scheduler(dry_run: DryRunCycle | None) -> str:
 
 
 def _fits_finding(
-    case: Case, plan: "PlannedJob", opinion: DryRunDecision, dry_run: DryRunCycle | None
+    case: Case, plan: PlannedJob, opinion: DryRunDecision, dry_run: DryRunCycle | None
 ) -> Finding:
     fits = opinion.fitting_pods_text
     if plan.is_led:
@@ -191,7 +191,7 @@ def _fits_finding(
     return finding
 
 
-def _no_room_finding(case: Case, plan: "PlannedJob", opinion: DryRunDecision, status: Effect) -> Finding:
+def _no_room_finding(case: Case, plan: PlannedJob, opinion: DryRunDecision, status: Effect) -> Finding:
     summary = (
         f"{_LEADER_AND_FOLLOWERS} would not fit on the nodes"
         if plan.is_led

@@ -3,7 +3,7 @@
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cached_property
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 import numpy as np
 from msgspec.structs import replace
@@ -24,7 +24,7 @@ from ganger.why.checks.shortage.unlisted import UnlistedResources
 
 CORDONED: Final = NodeTrait("is", "cordoned")
 _UNLIMITED: Final = 1_000_000
-_RowsByShape: TypeAlias = dict[PodShape, list[int]]
+type _RowsByShape = dict[PodShape, list[int]]
 """The row of each Pod's node, by the Pod's shape."""
 
 
@@ -71,7 +71,7 @@ class NodeCapacity:
         return [each for each in Horizon if each is not Horizon.AT_BEST or self._at_best is not None]
 
     @cached_property
-    def without_own_pods(self) -> "NodeCapacity":
+    def without_own_pods(self) -> NodeCapacity:
         """The capacity in which an empty node has only its daemons."""
         return NodeCapacity(self._now, daemons=self.daemons, unlisted=self._unlisted)
 

@@ -48,7 +48,7 @@ class GroupDemand(NamedTuple):
 
     part: GangPart = GangPart()
     pod_sets: tuple[PodSet, ...] = ()
-    children: "tuple[GroupDemand, ...]" = ()
+    children: tuple[GroupDemand, ...] = ()
     topology_key: str | None = None
     pinned_to: str | None = None
     choice: Choice | None = None
@@ -56,12 +56,12 @@ class GroupDemand(NamedTuple):
     has_spare_pods: bool = False
     is_pinned_by_terminating_pods: bool = False
 
-    def walk(self) -> "Iterator[GroupDemand]":
+    def walk(self) -> Iterator[GroupDemand]:
         yield self
         for child in self.children:
             yield from child.walk()
 
-    def without_constraint(self, key: str) -> "GroupDemand":
+    def without_constraint(self, key: str) -> GroupDemand:
         """Return the demand without the topology constraints for `key`, at any depth."""
         demand = self._replace(children=tuple(child.without_constraint(key) for child in self.children))
         return demand._replace(topology_key=None, pinned_to=None) if self.topology_key == key else demand

@@ -32,7 +32,7 @@ class Gap(NamedTuple):
     nodes: Rows
     size: Fraction
     topology: tuple[Topology, ...] = ()
-    ruled_out: "tuple[Gap, ...]" = ()
+    ruled_out: tuple[Gap, ...] = ()
 
 
 class _DomainRank(NamedTuple):

@@ -56,7 +56,7 @@ class Need(NamedTuple):
         """Count the groups with this need for which `nodes` have room."""
         return int(sum(self.room_per_node(capacity, horizon, nodes).tolist())) // (self.number + self.taken)
 
-    def after(self, groups: tuple[GangPart, ...]) -> "Need":
+    def after(self, groups: tuple[GangPart, ...]) -> Need:
         """Return the need of one more group, beside `groups` that have the same need."""
         taken = self.taken + len(groups) * (self.number + self.taken)
         return self._replace(taken=taken, beside=(*groups, *self.beside))

@@ -1,7 +1,7 @@
 """A container fails soon after its start, and has not shown since that it works."""
 
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Final, TypeAlias
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -33,7 +33,7 @@ from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod, describ
 
 _RESTARTED: Final = "it was restarted, but has not yet run longer than it did before the crash"
 
-_Crashes: TypeAlias = Sequence[tuple[Pod, PodFault]]
+type _Crashes = Sequence[tuple[Pod, PodFault]]
 
 
 class CrashAtStartCheck(StartupCheck):

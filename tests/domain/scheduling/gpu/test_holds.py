@@ -222,7 +222,7 @@ def test_a_gang_holds_the_gpus_of_a_dra_driver(sizes):
     machines = [each for name in ("n0", "n1") for each in (node(name, cpu="64"), pool(gpus(8), name))]
     cluster = GpuCluster(resource("DeviceClass", "gpu"), *machines, holdAfter="1m", holdFactor=0)
     gang, *members = job("big", 0, 2)
-    cluster.submit(claiming(*job("a", 0), 2), [gang], *map(claiming, members, sizes)).run(60)
+    cluster.submit(claiming(*job("a", 0), 2), [gang], *map(claiming, members, sizes, strict=False)).run(60)
     cluster.submit(claiming(*job("small", 0), 2))
     assert (cluster.held(), cluster.node_of("small")) == ({"big": ("n0", "n1")}, None)
 

@@ -203,7 +203,7 @@ class _DeclaredField(NamedTuple):
     @classmethod
     def from_path(
         cls, start: ManifestSection, path: str, job: ManifestSection | None = None
-    ) -> "_DeclaredField":
+    ) -> _DeclaredField:
         if not path:
             return cls(ManifestSection({}), "")
         if path == ITSELF:

@@ -6,7 +6,7 @@ for those that it has changed.
 
 from collections.abc import Callable, Iterator, Mapping
 from functools import cached_property
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 from msgspec.structs import replace
@@ -40,7 +40,6 @@ _NAME_LABEL: Final = "kubernetes.io/metadata.name"
 _SHARED: Final = (kinds.CLUSTER_QUEUE.kind.name, kinds.COHORT.kind.name, kinds.KUEUE_WORKLOAD.kind.name)
 """An object of these kinds can have or use the quota of any queue."""
 
-_T = TypeVar("_T")
 
 _TRANSLATED: Final[dict[tuple[str, object], dict[str, tuple[bytes, Any, QueueStop | None]]]] = {}
 """By kind and reader, then by key: the last bytes of an object, and their translation. Objects that are gone
@@ -170,9 +169,9 @@ class ParsedKueueObjects:
     def _quota_tree(self) -> QuotaTree:
         return QuotaTree(self.objects)
 
-    def _read_all_of_kind(
-        self, state: State, kind: ReadKind, read: Callable[[ManifestSection], _T]
-    ) -> dict[str, _T]:
+    def _read_all_of_kind[T](
+        self, state: State, kind: ReadKind, read: Callable[[ManifestSection], T]
+    ) -> dict[str, T]:
         parsed, objects = {}, state.read_objects.get(kind.name, {})
         cache = _TRANSLATED.setdefault((kind.name, read), {})
         if len(cache) > 2 * len(objects):

@@ -1,7 +1,7 @@
 """Checks of single fields of a custom resource: types, ranges, names, and fields that exclude each other."""
 
 from collections.abc import Mapping
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from ganger.domain.errors import BadRequest, FieldError
 from ganger.interpreting.admission import faults, names
@@ -10,7 +10,7 @@ from ganger.interpreting.admission.documents import check_yaml_object
 from ganger.interpreting.workloads.jobs.manifests import TYPE_NAMES, ManifestSection, format_path
 from ganger.interpreting.workloads.jobs.reader import FieldPath
 
-Schema: TypeAlias = "type | range | tuple[str, ...] | list[Schema] | Mapping[str, Schema]"
+type Schema = type | range | tuple[str, ...] | list[Schema] | Mapping[str, Schema]
 """The valid values of a field: a type, a range, an enum, a list of one schema, or an object's fields.
 
 In an object, `*` stands for any field. Fields that it does not name are not checked.
