@@ -5,14 +5,11 @@ from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 from itertools import chain, islice
-from typing import TYPE_CHECKING
 
 from ganger.store.beginnings import LogStart
 from ganger.store.chain import LogHead, StoredEvent
 from ganger.store.log import EventLog
-
-if TYPE_CHECKING:
-    from ganger.store.engine import Store
+lazy from ganger.store.engine import Store
 
 
 class ContinuedLog(EventLog, ABC):

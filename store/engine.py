@@ -41,6 +41,8 @@ from ganger.store.rows import RowsToWrite
 from ganger.store.schema_revision import StoreVersion, emulate_current_schema
 from ganger.store.stream_reader import StreamReader
 from ganger.text.url_masking import mask_secrets
+lazy from ganger.store.databases.postgres import PostgreSQL
+lazy from ganger.store.files.compression import reject_log_or_backup
 
 log = logging.getLogger("ganger.store")
 
@@ -299,8 +301,6 @@ def _create_backend(url: URL, *, create: bool, durable: bool, read_only: bool) -
     if url.get_backend_name() == "sqlite":
         _check_path_exists(sqlite_path(url), create=create)
         return SQLite(url, durable=durable, read_only=read_only)
-    from ganger.store.databases.postgres import PostgreSQL
-
     return PostgreSQL(url, durable=durable)
 
 
@@ -346,8 +346,6 @@ def _read_version(store: Store) -> StoreVersion:
         with store.unchecked_read_transaction() as connection:
             return schema_revision.read_store_version(connection, store.where)
     except NotAStore:
-        from ganger.store.files.compression import reject_log_or_backup
-
         if isinstance(store.backend, SQLite):
             reject_log_or_backup(Path(store.where), "a store")
         raise

@@ -10,6 +10,7 @@ from sqlalchemy.exc import ArgumentError
 
 from ganger.store.errors import StoreError
 from ganger.text.url_masking import mask_secrets
+lazy from ganger.store.databases.connection_string import parse_postgres_location
 
 ONE_HOST: Final = "one_host"
 """The parameter of an SQLite URL by which a user says that only one machine uses the file."""
@@ -48,8 +49,6 @@ def parse_location(location: str) -> URL:
     if not location:
         raise StoreError("the store location is empty: give a path or a database URL")
     if _POSTGRES_LOCATION.match(location):
-        from ganger.store.databases.connection_string import parse_postgres_location
-
         return parse_postgres_location(location)
     try:
         is_path = not _MISTYPED_SERVER.search(location)

@@ -25,7 +25,9 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager, nullco
 from copy import copy
 from functools import cached_property, partial, reduce
 from itertools import chain
-from typing import TYPE_CHECKING, Final, NamedTuple, Self
+from typing import Final, NamedTuple, Self
+
+lazy from sqlalchemy import Connection
 
 from ganger.domain.errors import Expired, GangerError, PositionConflict
 from ganger.domain.events.envelope import Draft
@@ -46,13 +48,9 @@ from ganger.store.read_memory import memory_of
 from ganger.store.rows import IdempotentAppend, StreamRow
 from ganger.store.seen_head import RewindDetector
 from ganger.store.skipped_damage import skip_or_raise
-
-if TYPE_CHECKING:
-    from sqlalchemy import Connection
-
-    from ganger.store.damage_marks import DamageMark
-    from ganger.store.engine import Store
-    from ganger.store.stream_reader import StreamReader
+lazy from ganger.store.damage_marks import DamageMark
+lazy from ganger.store.engine import Store
+lazy from ganger.store.stream_reader import StreamReader
 
 ATTEMPT: Final = "GroupAttempted"
 PLACEMENT: Final = "PodPlaced"
@@ -91,7 +89,7 @@ class _HeldLock(NamedTuple):
     """The open transaction in which a thread has locked the stream for its next append."""
 
     transaction: ExitStack
-    connection: Connection
+    connection: "Connection"  # noqa: UP037 - or the class would load it
     head: StreamRow
 
 

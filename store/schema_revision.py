@@ -5,19 +5,19 @@ Alembic is slow to import and seldom needed, so functions import it.
 
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Column, Connection, DefaultClause, Engine, delete, event, inspect, select, update
 from sqlalchemy.sql import column, table
+lazy from alembic import command
+lazy from alembic.config import Config
+lazy from alembic.script import ScriptDirectory
 
 from ganger.store.errors import NotAStore, SchemaNewer
 from ganger.store.releases import THIS_RELEASE, Requirement, schema_feature
 from ganger.store.requirement_rows import read_requirements
 from ganger.store.tables import VERSION_TABLE, metadata, requirements, snapshots
-
-if TYPE_CHECKING:
-    from alembic.config import Config
-    from alembic.script import ScriptDirectory
+lazy from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT
 
 REVISION: Final = "0014"
 """The newest migration; a test compares it with what Alembic finds."""
@@ -100,8 +100,6 @@ def upgrade(connection: Connection, where: str) -> None:
 
     If two processes upgrade at the same time, one waits for the other and then has nothing to do.
     """
-    from alembic import command
-
     if connection.dialect.name == "postgresql":
         connection.exec_driver_sql("SELECT pg_advisory_xact_lock(%s)", (_UPGRADE_LOCK,))
     version = read_store_version(connection, where)
@@ -115,8 +113,6 @@ def upgrade(connection: Connection, where: str) -> None:
 
 def streams_with_prepared_snapshots(connection: Connection) -> list[int]:
     """Return the ids of the streams that were prepared for this release. See `prepared_snapshots.py`."""
-    from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT
-
     query = select(-snapshots.c.stream_id).where(
         snapshots.c.stream_id < 0, snapshots.c.format == SNAPSHOT_FORMAT
     )
@@ -125,8 +121,6 @@ def streams_with_prepared_snapshots(connection: Connection) -> list[int]:
 
 def _adopt_prepared_snapshots(connection: Connection) -> None:
     """Replace the snapshots of other releases, so that no process sees the new schema without snapshots."""
-    from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT
-
     for stream_id in streams_with_prepared_snapshots(connection):
         is_prepared = snapshots.c.stream_id == -stream_id
         positions = select(snapshots.c.position).where(is_prepared).correlate(None)
@@ -136,16 +130,12 @@ def _adopt_prepared_snapshots(connection: Connection) -> None:
 
 
 def _alembic_config() -> Config:
-    from alembic.config import Config
-
     config = Config()
     config.set_main_option("script_location", str(_SCRIPTS).replace("%", "%%"))
     return config
 
 
 def _alembic_scripts() -> ScriptDirectory:
-    from alembic.script import ScriptDirectory
-
     return ScriptDirectory.from_config(_alembic_config())
 
 

@@ -15,7 +15,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import accumulate
 from threading import Event, Thread
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from prometheus_client import generate_latest
 from prometheus_client.core import GaugeMetricFamily, HistogramMetricFamily, Metric
@@ -32,11 +32,9 @@ from ganger.interpreting.gpus.cards import Gpus, to_card_count
 from ganger.report.projection import split_shared_claim_gpus
 from ganger.report.rows import GpuPeriod, JobRow
 from ganger.worker.cluster import Cluster
-
-if TYPE_CHECKING:
-    from ganger.report.tracker import JobTracker
-    from ganger.why.waiting.by_cause import JobsByCause, JobWithCause
-    from ganger.why.waiting.next_run_rounds import NextRunRounds
+lazy from ganger.report.tracker import JobTracker
+lazy from ganger.why.waiting.by_cause import JobsByCause, JobWithCause
+lazy from ganger.why.waiting.next_run_rounds import NextRunRounds
 
 # Metrics of the GPUs of a cluster and of the waits of its jobs, by the definitions of `ganger report`.
 #
@@ -98,8 +96,6 @@ class GpuUsage:
             raise
 
     def _process_new_events(self) -> None:
-        from ganger.report.tracker import JobTracker  # slow to import
-
         log = self.cluster.log
         after, head = max(self._position, log.position_before_start()), log.head().position
         if log is not self._log or head - after > _MAX_NEW_EVENTS:  # it is another log if the store went back
@@ -184,8 +180,8 @@ class _FollowedCluster:
     """A cluster with its jobs. `checked_at` is when the last full check of `by_cause` began (µs; 0: none)."""
 
     cluster: Cluster
-    by_cause: JobsByCause
-    next_runs: NextRunRounds
+    by_cause: "JobsByCause"  # noqa: UP037 - or the class would load it
+    next_runs: "NextRunRounds"  # noqa: UP037 - or the class would load it
     checked_at: int = 0
 
 
@@ -245,9 +241,6 @@ class JobMetrics:
         name = cluster.log.stream
         try:
             if name not in self._followed and cluster.is_observed:
-                from ganger.why.waiting.by_cause import JobsByCause  # slow to import
-                from ganger.why.waiting.next_run_rounds import NextRunRounds
-
                 self._followed[name] = _FollowedCluster(cluster, JobsByCause(cluster), NextRunRounds(cluster))
             if followed := self._followed.get(name):
                 began = cluster.clock.now()

@@ -2,16 +2,13 @@
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING
 
 from prometheus_client.core import GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
 from ganger.api.monitoring.namespace_labels import IsNamed, namespace_label
 from ganger.domain.kube.times import SECOND
-
-if TYPE_CHECKING:
-    from ganger.why.waiting.next_run_rounds import KnownRuns
+lazy from ganger.why.waiting.next_run_rounds import KnownRuns
 
 
 class NextRunMetrics(Collector):

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final, Protocol
+lazy from difflib import get_close_matches
 
 HIDDEN = "(hidden)"
 """Replaces a text which the user may not see. No object can have this name."""
@@ -48,8 +49,6 @@ def format_positions(
 
 def nearest_name(name: str, names: Iterable[str]) -> str | None:
     """Return the name of which `name` is most likely a misspelling or a part; None if no name is near."""
-    from difflib import get_close_matches  # only errors need it
-
     typed = name.lower()
     candidates = sorted(names)
     similar = get_close_matches(typed, candidates, 1)

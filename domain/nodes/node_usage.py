@@ -20,7 +20,7 @@ The first is used as long as the nodes stay the same, so that its caches pass fr
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from operator import add
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, Self, cast
+from typing import Any, NamedTuple, Protocol, Self, cast
 
 import numpy as np
 from numpy.typing import NDArray
@@ -40,9 +40,7 @@ from ganger.domain.nodes.node_columns import (
     amount_array,
 )
 from ganger.domain.nodes.pods_on_nodes import PodsOnNodes
-
-if TYPE_CHECKING:
-    from ganger.domain.nodes.claim_usage import ClaimUsage
+lazy from ganger.domain.nodes.claim_usage import ClaimUsage
 
 
 class RequestVector(NamedTuple):

@@ -15,7 +15,7 @@ member of the gang. A new node does not either, even if it would suit the gang b
 Pods apply to the gang, all these events make the decision invalid.
 """
 
-from typing import TYPE_CHECKING, assert_never
+from typing import assert_never
 
 from msgspec import UNSET
 
@@ -24,9 +24,7 @@ from ganger.domain.objects import COMPOSITE
 from ganger.domain.state.pending_daemons import required_node_of
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import read_pod
-
-if TYPE_CHECKING:
-    from ganger.domain.scheduling.decision import Decision
+lazy from ganger.domain.scheduling.decision import Decision
 
 
 def is_still_valid(decision: Decision, event: ev.Event, state: State) -> bool:

@@ -29,6 +29,7 @@ from ganger.domain.scheduling.preemption import (
 from ganger.domain.scheduling.victims import units_below_priority
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.state import State
+lazy from ganger.domain.scheduling.gpu.policy import GpuRules
 
 
 def policy_of(state: State) -> Policy:
@@ -38,8 +39,6 @@ def policy_of(state: State) -> Policy:
 @cache
 def _import_gpu_rules() -> Callable[[State], Policy]:
     """Import `GpuRules` lazily, since most inspected clusters run another scheduler and never need it."""
-    from ganger.domain.scheduling.gpu.policy import GpuRules
-
     return GpuRules
 
 

@@ -27,6 +27,7 @@ from ganger.domain.state import queueing_hints as hints
 from ganger.domain.state.conditions import UNSCHEDULABLE
 from ganger.domain.state.requeueing import retry_nominated_to
 from ganger.domain.state.state import State
+lazy from ganger.domain.nodes.eligibility import fits_if_empty
 
 _LACK_OF_ROOM: Final = ("Insufficient ", "Too many pods", "free ports")
 """Parts of kube-scheduler's reasons, from NodeResourcesFit and NodePorts."""
@@ -90,8 +91,6 @@ def _may_preempt(pod: Pod, other: Pod) -> bool:
 
 
 def _fits_beside(shape: PodShape, node: NodeFacts, others: Iterable[Pod]) -> bool:
-    from ganger.domain.nodes.eligibility import fits_if_empty  # many folds need no plugins
-
     used = Counter[str]()
     for other, count in Counter(pod.spec.shape for pod in others).items():
         if ports_conflict(shape.host_ports, other.host_ports):

@@ -40,6 +40,7 @@ from ganger.domain.nodes.pods_that_fit import count_pods_that_fit
 from ganger.domain.objects import Pod, SchedulingSpec
 from ganger.domain.queue.queue import ChangeKind, Entity, RefusedRequest, WakeCondition
 from ganger.domain.state.state import State
+lazy from ganger.domain.nodes.eligibility import fits_if_empty
 
 _CLAIM_KINDS = (PERSISTENT_VOLUME_CLAIM.name, RESOURCE_CLAIM.name, RESOURCE_CLAIM_TEMPLATE.name)
 
@@ -279,8 +280,6 @@ def _is_node_eligible(state: State, node: NodeFacts, shape: PodShape) -> bool:
 
 @cache
 def _eligibility_check() -> Callable[[NodeFacts, PodShape, Container[str]], bool]:
-    from ganger.domain.nodes.eligibility import fits_if_empty  # many folds need no plugins
-
     return fits_if_empty
 
 

@@ -4,7 +4,7 @@ Each has a name, which `why -o json` prints in `notJudged`.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from ganger.advising.scheduler_verdicts import HasManifests, gang_system_adapter, is_admitted
 from ganger.advising.unread_kinds import unread_kinds_needed_by
@@ -16,10 +16,10 @@ from ganger.interpreting.describing.figures.causes import CauseKind
 from ganger.interpreting.workloads.read_kinds.published_policy import published_policy
 from ganger.interpreting.workloads.read_scope import lacks_other_namespaces
 from ganger.worker.cluster import Cluster
-
-if TYPE_CHECKING:
-    from ganger.interpreting.workloads.gang_systems.adapter import GangSystemAdapter
-    from ganger.interpreting.workloads.jobs.job_view import JobView
+lazy from ganger.interpreting.workloads.gang_systems.adapter import GangSystemAdapter
+lazy from ganger.interpreting.workloads.gang_systems.registry import adapter_for_scheduler
+lazy from ganger.interpreting.workloads.gang_systems.volcano import MINIMUM_OF_TASKS
+lazy from ganger.interpreting.workloads.jobs.job_view import JobView
 
 VOLUMES: Final = CauseKind.VOLUMES.value
 RESOURCE_CLAIMS: Final = CauseKind.RESOURCE_CLAIMS.value
@@ -92,8 +92,6 @@ def _adapters_by_custom_scheduler(
     cluster: HasManifests, pods: Sequence[Pod], group: Group | None
 ) -> dict[str, GangSystemAdapter | None]:
     """Map each non-default scheduler name of the Pods to its adapter, or to None if it is unknown."""
-    from ganger.interpreting.workloads.gang_systems.registry import adapter_for_scheduler
-
     system = gang_system_adapter(cluster, group)
     own = system if system is not None and system.schedules else None
     names = sorted({pod.spec.scheduler for pod in pods} - {DEFAULT_SCHEDULER})
@@ -120,9 +118,6 @@ def unmodelled_gang_fields(
     state: State, manifest_of: ManifestOf, group: Group | None, pods: Sequence[Pod], *, all_fit: bool
 ) -> list[str]:
     """Return the unmodelled gang fields and annotations that may block `pods` although they fit."""
-    from ganger.interpreting.workloads.gang_systems.registry import adapter_for_scheduler
-    from ganger.interpreting.workloads.gang_systems.volcano import MINIMUM_OF_TASKS
-
     root = None if group is None else state.forest.ancestor_chain(group.kind, group.key).root
     found = list(manifest_of(root)["spec"].get("notJudged", ())) if root is not None and root.foreign else []
     for pod in pods:

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 from heapq import merge
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from typing import Any, NamedTuple, Protocol
 
 from ganger.domain.events import VerdictObserved
 from ganger.domain.events.upcasters import EVENT_READER
@@ -12,9 +12,9 @@ from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
 from ganger.interpreting.workloads.trimming.verdicts import ADMITTED, EVENT
 from ganger.worker.cluster import Cluster
-
-if TYPE_CHECKING:
-    from ganger.interpreting.workloads.gang_systems.adapter import GangSystemAdapter
+lazy from ganger.interpreting.workloads.gang_systems.adapter import GangSystemAdapter
+lazy from ganger.interpreting.workloads.gang_systems.labelled import PodLabelGangAdapter
+lazy from ganger.interpreting.workloads.gang_systems.registry import adapter_for_system, is_vague_message
 
 
 class HasManifests(Protocol):
@@ -46,8 +46,6 @@ class _LoggedVerdict(NamedTuple):
 
 def is_vague_verdict(words: VerdictObserved) -> bool:
     """Return whether the scheduler's message is empty or names no cause."""
-    from ganger.interpreting.workloads.gang_systems.registry import is_vague_message
-
     return not words.message or is_vague_message(words.message)
 
 
@@ -96,8 +94,6 @@ def gang_system_adapter(cluster: HasManifests, group: Group | None) -> GangSyste
     """Return the adapter for the third-party system that defines `group`; None for a native or no group."""
     if group is None or not group.foreign:
         return None
-    from ganger.interpreting.workloads.gang_systems.registry import adapter_for_system
-
     return adapter_for_system(
         cluster.manifest_at(group.manifest)["metadata"]["annotations"][SYSTEM_ANNOTATION]
     )
@@ -107,8 +103,6 @@ def is_declared_by_labels(cluster: HasManifests, group: Group) -> bool:
     """Return whether `group` is defined only by labels on its Pods."""
     if (system := gang_system_adapter(cluster, group)) is None:
         return False
-    from ganger.interpreting.workloads.gang_systems.labelled import PodLabelGangAdapter
-
     return isinstance(system, PodLabelGangAdapter)
 
 

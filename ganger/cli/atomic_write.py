@@ -23,6 +23,7 @@ from ganger.questions.notes import warn
 from ganger.questions.settings import STDIO_PATH, Settings
 from ganger.store.disks import NO_SPACE_ERRNOS, is_disk_full
 from ganger.store.location import is_sqlite_file
+lazy from ganger.sources.api_server.kubeconfig import kubeconfig_files
 
 _SQLITE_COMPANIONS: Final = ("-wal", "-shm", "-journal", "-reserve")
 """The endings of the files that belong to an SQLite store. They can have its newest events."""
@@ -156,8 +157,6 @@ def _files_of_shared_options() -> Iterator[Path]:
     yield from map(Path, settings.kind_files)
     yield from (Path(settings.store),) if settings.observed is None else settings.observed.files
     if "kubeconfig" in context.params:
-        from ganger.sources.api_server.kubeconfig import kubeconfig_files
-
         yield from kubeconfig_files(context.params["kubeconfig"], os.environ)
 
 

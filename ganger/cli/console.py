@@ -4,7 +4,13 @@ import os
 import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple, TextIO
+from typing import Any, Final, Literal, NamedTuple, TextIO
+
+lazy import msgspec
+lazy from msgspec import UnsetType
+lazy from rich.console import Console
+lazy from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
+lazy from rich.text import Text
 
 from ganger.cli.source.flags import add_source_to_hints
 from ganger.questions.notes import Display, ProgressBar
@@ -13,12 +19,8 @@ from ganger.tables.unsafe_characters import (
     escape_unsafe_characters,
     replace_unsafe_characters,
 )
-
-if TYPE_CHECKING:
-    from msgspec import UnsetType
-    from rich.console import Console
-    from rich.progress import Progress
-    from rich.text import Text
+lazy from ganger.cli.wrapping import wrap_text
+lazy from ganger.tables.object_output import format_json_or_yaml
 
 STATUS_COLOURS: Mapping[str, str] = {
     "Bound": "green",
@@ -80,10 +82,6 @@ def wrap_for_stream(line: str, stream: TextIO, *, lead: str = "", hang: int = 0)
     screen, words = current_screen(stream), line.lstrip(" ")
     if screen.is_pipe or len(lead + line) <= screen.width:
         return lead + line
-    from rich.text import Text
-
-    from ganger.cli.wrapping import wrap_text
-
     margin = lead + " " * min(len(line) - len(words), screen.width // 2)
     lines = wrap_text(Text(words), screen.width - len(margin), hang)
     return margin + f"\n{margin}{' ' * hang}".join(each.plain for each in lines)
@@ -106,8 +104,6 @@ def wants_colour(stream: TextIO) -> bool:
 
 def _rich_console(stream: TextIO) -> Console:
     """A rich console that writes to `stream` and does not break long lines."""
-    from rich.console import Console
-
     colours: Literal["auto"] | None = "auto" if wants_colour(stream) else None
     width = current_screen(stream).width
     return Console(
@@ -125,8 +121,6 @@ def print_text(text: Text) -> None:
 
 
 def print_json(value: Any) -> None:
-    import msgspec
-
     print(escape_unsafe_characters(msgspec.json.format(msgspec.json.encode(value), indent=2).decode()))
 
 
@@ -134,10 +128,6 @@ def print_json_or_yaml(value: Any, output: str) -> None:
     if output == "json":
         print_json(value)
         return
-    import msgspec
-
-    from ganger.tables.object_output import format_json_or_yaml
-
     print(format_json_or_yaml(msgspec.json.decode(msgspec.json.encode(value)), output), end="")
 
 
@@ -164,8 +154,6 @@ class StderrDisplay(Display):
         if not is_terminal(sys.stderr):
             yield ProgressBar()
             return
-        from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
-
         columns = (TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn(), TimeRemainingColumn())
         with Progress(*columns, console=_rich_console(sys.stderr), transient=True) as progress:
             yield _TerminalBar(title, progress)

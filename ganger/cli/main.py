@@ -28,6 +28,9 @@ from ganger.questions.errors import format_os_error
 from ganger.questions.settings import DEFAULT_CLUSTER, DEFAULT_STORE, ObservedCluster, Settings
 from ganger.tables.unsafe_characters import replace_unsafe_characters
 from ganger.worker.load_plugins import load_installed_plugin
+lazy from ganger.cli.console import StderrDisplay
+lazy from ganger.domain.kube.wording import nearest_name
+lazy from ganger.questions.notes import set_display
 
 EXIT_ERROR = 2
 EXIT_INTERRUPTED = 130
@@ -151,8 +154,6 @@ class LazyCommands(click.Group):
 
     def _find_meant_command(self, ctx: click.Context, word: str) -> str | None:
         """Return the command that is nearest to `word`, such as `log export` for `export`."""
-        from ganger.domain.kube.wording import nearest_name
-
         if word in _SYNONYMS:
             return _SYNONYMS[word]
         meanings = {name: name for name in COMMANDS}
@@ -208,9 +209,6 @@ def ganger(context: click.Context, store: str, cluster: str) -> None:
     Results go to standard output, notes and progress to standard error. Exit code 0 means yes, 1 means no,
     and 2 means a usage error or a failure.
     """
-    from ganger.cli.console import StderrDisplay  # `--help` and `--version` do not need these
-    from ganger.questions.notes import set_display
-
     set_display(StderrDisplay())
     if not cluster:
         raise click.BadParameter("must not be empty", context, param_hint="--cluster")

@@ -16,6 +16,10 @@ from ganger.interpreting.admission.label_selectors import LabelSelector, parse_l
 from ganger.questions.moments import STORE_MOMENT_PATTERN, normalize_moment
 from ganger.questions.settings import DEFAULT_NAMESPACE, STDIO_PATH, ObservedCluster, Settings, is_store_file
 from ganger.sources.api_server.overrides import NO_OVERRIDES
+lazy from ganger.domain.kube.quantities import to_whole_units
+lazy from ganger.history.times.moments import parse_duration_us
+lazy from ganger.questions.manifest_files import read_job_kinds
+lazy from ganger.sources.api_server.opening import resolve_cluster_access
 
 pass_settings = click.make_pass_decorator(Settings)
 
@@ -44,8 +48,6 @@ class RetentionParam(click.ParamType[int]):
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> int:
         """Return `value` in microseconds."""
-        from ganger.history.times.moments import parse_duration_us
-
         try:
             return parse_duration_us(value) or self.fail(f"{value!r} must be longer than 0", param, ctx)
         except ValueError as error:
@@ -56,8 +58,6 @@ class BytesParam(click.ParamType[int]):
     name = "SIZE"
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> int:
-        from ganger.domain.kube.quantities import to_whole_units
-
         fault = f"{value!r} must be a size such as 100Gi"
         try:
             size = to_whole_units(value)
@@ -195,8 +195,6 @@ kubeconfig_option: Decorator = click.option(
 def _load_job_kinds_into_settings(context: click.Context, _: click.Parameter, paths: tuple[str, ...]) -> None:
     paths = tuple(filter(None, paths))  # as in PATH, the variable can have an empty entry
     if paths and not context.resilient_parsing:
-        from ganger.questions.manifest_files import read_job_kinds
-
         context.obj = replace(_settings_of(context), declarations=read_job_kinds(paths), kind_files=paths)
 
 
@@ -321,8 +319,6 @@ def _default_to_context_namespace(options: dict[str, Any]) -> dict[str, Any]:
     is_running = cluster is not None and not cluster.files and options.get("server") is None
     if cluster is None or not is_running or "namespace" not in options or is_option_given("namespace"):
         return options
-    from ganger.sources.api_server.opening import resolve_cluster_access
-
     access = resolve_cluster_access(cluster.context, cluster.kubeconfig, overrides=cluster.overrides)
     return {**options, "namespace": access.namespace}
 

@@ -2,22 +2,20 @@
 
 from collections.abc import Callable
 from functools import wraps
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
 from ganger.domain.kube.policy import POLICIES
 from ganger.questions.notes import warn
-
-if TYPE_CHECKING:
-    from ganger.domain.events import SchedulerConfigured
+lazy from ganger.domain.default_configuration import default_policy_config
+lazy from ganger.domain.events import SchedulerConfigured
+lazy from ganger.interpreting.admission.configuration.read import read_configuration
+lazy from ganger.questions import manifest_files
 
 
 def read_scheduler_config(path: str) -> SchedulerConfigured:
     """Read a KubeSchedulerConfiguration file. Raises CannotDo with all its faults."""
-    from ganger.interpreting.admission.configuration.read import read_configuration
-    from ganger.questions import manifest_files
-
     documents = manifest_files.read_configuration(path)
     with manifest_files.add_location_to_errors(documents):
         read = read_configuration(documents[0])
@@ -33,8 +31,6 @@ def policy_options(command: Callable[..., None]) -> Callable[..., None]:
     @click.option("--config", metavar="FILE", help="Schedule with this KubeSchedulerConfiguration.")
     @wraps(command)
     def choose(*args: Any, policy: str | None, config: str | None, **options: Any) -> None:
-        from ganger.domain.default_configuration import default_policy_config
-
         if policy is not None and config is not None:
             rule = (
                 "give --policy or --config, not both: in a configuration file, set the policy as "

@@ -24,6 +24,13 @@ from ganger.store.errors import StoreFull
 from ganger.store.space import SpaceWatch
 from ganger.worker.clocks import wall_us
 from ganger.worker.cluster import Cluster
+lazy from ganger.api.listening import listener_url, open_listener
+lazy from ganger.api.local_clients import LocalClientGuard
+lazy from ganger.api.monitoring.job_metrics import JobMetrics
+lazy from ganger.api.monitoring.metrics_port import metrics_app, serve_in_thread
+lazy from ganger.api.server import bind_port_and_load_auth, serve
+lazy from ganger.store.background_verifier import BackgroundVerifier
+lazy from ganger.store.health import HealthChecker
 
 REPORT_EVERY_S: Final = 60
 PROGRESS_EVERY_S: Final = 2
@@ -98,13 +105,6 @@ def serve_metrics(
     if port is None:
         yield
         return
-    from ganger.api.listening import listener_url, open_listener
-    from ganger.api.local_clients import LocalClientGuard
-    from ganger.api.monitoring.job_metrics import JobMetrics
-    from ganger.api.monitoring.metrics_port import metrics_app, serve_in_thread
-    from ganger.store.background_verifier import BackgroundVerifier
-    from ganger.store.health import HealthChecker
-
     verifier = BackgroundVerifier(cluster.log.store)
     verifier.add_log(cluster.log, until=0)  # it only marks the damage that this process reads
     app = metrics_app(
@@ -130,8 +130,6 @@ def prepare_http_server(
     settings: Settings, options: ServerOptions
 ) -> Iterator[Callable[[RecorderOrScheduler, SpaceWatch], int]]:
     """Yield a function that runs the server. Invalid `options` fail before anything is recorded."""
-    from ganger.api.server import bind_port_and_load_auth, serve
-
     with bind_port_and_load_auth(options, settings.cluster) as endpoint:
         yield lambda follower, space: serve(
             settings.store,

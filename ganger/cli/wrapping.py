@@ -2,14 +2,12 @@
 
 import re
 from functools import cache
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from rich.text import Text
+lazy from rich.console import Console
 
 from ganger.tables.unsafe_characters import replace_unsafe_characters
-
-if TYPE_CHECKING:
-    from rich.console import Console
 
 _COMMAND: Final = re.compile(r"`((?:kubectl|ganger) [^`]*)`[.,;]?")
 _UNBREAKABLE: Final = re.compile(rf"{_COMMAND.pattern}|\(not (?:tested|enough)")
@@ -48,6 +46,4 @@ def wrap_text(text: Text, width: int, hang: int = 0) -> list[Text]:
 @cache
 def _wrapping_console() -> Console:
     """Return a dummy console, which rich requires for wrapping text. Nothing is printed to it."""
-    from rich.console import Console
-
     return Console(width=1, height=1)

@@ -4,7 +4,7 @@ import heapq
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from functools import cached_property
-from typing import TYPE_CHECKING, NamedTuple, Self
+from typing import NamedTuple, Self
 
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, Kind, find_kind, not_found_error
@@ -17,9 +17,8 @@ from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.times.present import present_time
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
-
-if TYPE_CHECKING:
-    from ganger.history.declared_waits import DeclaredWait
+lazy from ganger.history.declared_waits import DeclaredWait, declared_waits_of, with_declared_waits
+lazy from ganger.history.job_subjects import subjects_of_job
 
 
 class ExcerptBound(NamedTuple):
@@ -55,8 +54,6 @@ class Excerpt:
         """Return the objects whose events the excerpt includes; empty if the log never had its object."""
         self.cluster.refresh_if_empty()
         if self.kind is None:
-            from ganger.history.job_subjects import subjects_of_job
-
             return subjects_of_job(self.cluster, self.ref)
         return [self.ref.subject for _ in self.cluster.log.history(self.ref.subject, limit=1)]
 
@@ -67,8 +64,6 @@ class Excerpt:
         is_simulated_job = self.kind is None and not self.cluster.is_observed
         lives = split_history_by_uid(events, log_subject_of_job(self.ref), is_simulated_job=is_simulated_job)
         if self.declared_waits:
-            from ganger.history.declared_waits import with_declared_waits
-
             lives = with_declared_waits(lives, self.declared_waits, self.last_position)
         return [each for each in lives if self.uid in (None, each.uid)]
 
@@ -77,8 +72,6 @@ class Excerpt:
         """Return the waits of the jobs that have declared a gang; empty for any other object."""
         if self.kind is not POD_GROUP or not self.subjects or not self.cluster.is_observed:
             return []
-        from ganger.history.declared_waits import declared_waits_of  # it loads the readers of all jobs
-
         return declared_waits_of(self.cluster, self.ref)
 
     @property

@@ -10,6 +10,7 @@ from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.interpreting.workloads.jobs.per_state import once_per_state
 from ganger.interpreting.workloads.lives.ending import LifeState
 from ganger.worker.cluster import Cluster
+lazy from ganger.history.stops import life_of_job
 
 
 def needs_life_to_tell(state: State, group: Group) -> bool:
@@ -36,7 +37,5 @@ def state_from_life(cluster: Cluster, state: State, group: Group) -> LifeState |
     job = view_of(state, cluster.manifests_at, ref, OwnerLookup.for_cluster(cluster))
     if any(part.facts for part in job.parts):
         return None
-    from ganger.history.stops import life_of_job
-
     life, _ = life_of_job(cluster, state, ref)
     return life.state

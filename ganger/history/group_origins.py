@@ -15,6 +15,8 @@ from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.kube.phrase import Ref, always_visible
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
 from ganger.worker.cluster import Cluster
+lazy from ganger.interpreting.workloads.gang_systems.registry import adapter_for_system
+lazy from ganger.interpreting.workloads.jobs.owners import owning_job_of
 
 _GROUP_IN_TEXT: Final = re.compile(
     rf"\b{POD_GROUP.name}(?=[ /](?:(?P<namespace>[a-z0-9-]+)/)?(?P<name>[a-z0-9](?:[a-z0-9.-]*[a-z0-9])?))"
@@ -65,11 +67,6 @@ class GroupOrigins:
     def _read_origin_from_log(self, subject: str) -> _Origin | None:
         if self._log is None or Ref.parse(subject).kind != POD_GROUP.name:
             return None
-        from ganger.interpreting.workloads.gang_systems.registry import (
-            adapter_for_system,
-        )  # a simulated cluster loads no adapter
-        from ganger.interpreting.workloads.jobs.owners import owning_job_of
-
         events = self._log.history(subject)
         stored = next((each for each in events if each.type == PodGroupAdded.__name__), None)
         if stored is None:

@@ -47,6 +47,8 @@ from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT, EventLog
 from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.worker.cluster import Cluster
+lazy from ganger.history.read_object_changes import ObservedChangeDescriber
+lazy from ganger.interpreting.workloads.lives.follower import PodFollower
 
 _CATCH_UP_US = 2 * SECOND
 """An object that comes so soon after a gap may have been created in it."""
@@ -153,9 +155,6 @@ def to_history_entries(
         reason = reason_of_decision(payload)
         match payload:
             case ObjectObserved() | ObjectGone():
-                # Slow to import, since it loads the readers of all kinds of jobs.
-                from ganger.history.read_object_changes import ObservedChangeDescriber
-
                 if describer is None:
                     describer = ObservedChangeDescriber(subject, cluster, sees)
                 change = describer.describe(payload, stored, fields)
@@ -255,8 +254,6 @@ class _PendingPeriod(NamedTuple):
 
 def pod_pending_periods(pod_events: Iterable[StoredEvent]) -> Iterator[_PendingPeriod]:
     """Yield the periods in which a Pod was pending in a group. Several Pods can have had its name."""
-    from ganger.interpreting.workloads.lives.follower import PodFollower  # `get` starts sooner without it
-
     wait: _PendingPeriod | None = None
     follower = PodFollower(None)
     for stored in pod_events:

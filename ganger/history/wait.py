@@ -38,6 +38,7 @@ from ganger.interpreting.workloads.lives.pod_life import PodLife
 from ganger.store.log import ATTEMPT, PLACEMENT, EventLog
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import manifest_in
+lazy from ganger.history.declared_waits import declared_wait_start
 
 MAX_LISTED_JOBS: Final = 100
 """The limit of an answer's lists of capacity users and of overtakers."""
@@ -165,8 +166,6 @@ def with_wait_of_declaring_job(cluster: Cluster, state: State, record: Pod | Gro
     """Return `since`, or an earlier time if this is a gang's first wait, and its job has waited before."""
     if state.observed is None or not isinstance(record, Group) or since > record.created_us:
         return since
-    from ganger.history.declared_waits import declared_wait_start  # a simulated cluster loads no adapter
-
     return min(since, declared_wait_start(cluster, state, record))
 
 

@@ -7,7 +7,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
 from datetime import timedelta
-from typing import TYPE_CHECKING, Literal, overload
+from typing import Literal, overload
 
 from ganger.domain.events import PAYLOADS
 from ganger.history.times.moments import parse_duration_us
@@ -28,19 +28,31 @@ from ganger.questions.notes import collect_notes
 from ganger.questions.settings import DEFAULT_CLUSTER, DEFAULT_NAMESPACE, DEFAULT_STORE, Settings
 from ganger.questions.targets import NameQuery, PeriodQuery, parse_named_targets
 from ganger.worker.cluster import Cluster
-
-if TYPE_CHECKING:
-    from ganger.audit.all_periods.items import PeriodPage
-    from ganger.audit.rejection_items import RejectionCounts, RejectionPage
-    from ganger.audit.story.items import StoryPage
-    from ganger.changes.items import Changes
-    from ganger.history.log_pages import LogPage
-    from ganger.replay.result import ReplayResult
-    from ganger.replay.steps import Step
-    from ganger.report.totals import GroupBy, Report
-    from ganger.reproduce.reproduce import Reproduction
-    from ganger.whatif.answer import WhatIf
-    from ganger.why.answer.explanation import Explanation
+lazy from ganger.audit.all_periods.items import PeriodPage
+lazy from ganger.audit.all_periods.pages import PeriodFilter
+lazy from ganger.audit.rejection_items import RejectionCounts, RejectionPage
+lazy from ganger.audit.rejections import WHOLE_LIST, RejectionFilter
+lazy from ganger.audit.story.items import StoryPage
+lazy from ganger.changes.items import Changes
+lazy from ganger.history.log_pages import LogPage
+lazy from ganger.questions.history_question import HistoryQuestion
+lazy from ganger.questions.replaying import require_log, start_replay
+lazy from ganger.questions.requested_changes import (
+    RequestedChanges,
+    WhatIfOptions,
+    parse_node_changes,
+    read_change_manifests,
+)
+lazy from ganger.replay.result import ReplayResult
+lazy from ganger.replay.snapshot_checker import snapshot_store_of
+lazy from ganger.replay.sources import StoredLog
+lazy from ganger.replay.steps import Step
+lazy from ganger.report.totals import GroupBy, Report, grouping_error_message
+lazy from ganger.reproduce.reproduce import Reproduction
+lazy from ganger.whatif.answer import WhatIf
+lazy from ganger.whatif.deleted_jobs import parse_kind_to_delete
+lazy from ganger.whatif.whatif import DEADLINE_S
+lazy from ganger.why.answer.explanation import LEVELS, Explanation
 
 
 class ClusterQuestions(NamesRightForm, ABC):
@@ -66,8 +78,6 @@ class ClusterQuestions(NamesRightForm, ABC):
 
         The search for remedies ends after a number of tries, or after `deadline` seconds.
         """
-        from ganger.why.answer.explanation import LEVELS
-
         _validate_choice("level", level, LEVELS)
         with self._locked_backend_and_query(name, namespace) as (questions, target):
             deadline = deadline if level else 0.0
@@ -84,8 +94,6 @@ class ClusterQuestions(NamesRightForm, ABC):
         types: str | Iterable[str] = (),
     ) -> LogPage:
         """The events of a job or an object, oldest first. `types`, such as `GroupAttempted`, select some."""
-        from ganger.questions.history_question import HistoryQuestion
-
         for each in (types := as_name_tuple(types)):
             _validate_choice("types", each, sorted(PAYLOADS))
         with self._locked_backend_and_query(name, namespace) as (questions, target):
@@ -98,8 +106,6 @@ class ClusterQuestions(NamesRightForm, ABC):
         self, name: str, *, namespace: str | None = None, since: When | None = None, until: When | None = None
     ) -> StoryPage:
         """Return a job's condensed history: one item for each wait, with its length and cause."""
-        from ganger.questions.history_question import HistoryQuestion
-
         with self._locked_backend_and_query(name, namespace) as (questions, target):
             period = _parse_period(since, until)
             _, story = questions.story(target, HistoryQuestion(since=period.since, until=period.until))
@@ -157,8 +163,6 @@ class ClusterQuestions(NamesRightForm, ABC):
         `namespace`, `job` or `gang`, count them instead. With `explain`, each item has the `cause` that `why`
         finds, or None after `deadline` seconds.
         """
-        from ganger.audit.rejections import WHOLE_LIST, RejectionFilter
-
         with silence_cli_output():
             period = _parse_period(since, until)
         wanted = RejectionFilter(
@@ -191,8 +195,6 @@ class ClusterQuestions(NamesRightForm, ABC):
 
         `since` also lists the periods that were under way then. `label_selector` is as in `kubectl get -l`.
         """
-        from ganger.audit.all_periods.pages import PeriodFilter
-
         with silence_cli_output():
             period = _parse_period(since, until)
         wanted = PeriodFilter(
@@ -210,8 +212,6 @@ class ClusterQuestions(NamesRightForm, ABC):
         until: When | None = None,
     ) -> Report:
         """The GPU-hours and waits of all jobs, or of those in `namespace`. `rows()` has them as a table."""
-        from ganger.report.totals import grouping_error_message
-
         if fault := grouping_error_message(by):
             raise CannotDo(f"by: {by!r} {fault}")
         with self._locked_backend() as questions:
@@ -258,15 +258,6 @@ class ClusterQuestions(NamesRightForm, ABC):
         copies to add. The answer is not `complete` if the simulation takes more than `deadline` seconds. With
         `dry_run="server"`, the API server checks and completes the manifests, and stores nothing.
         """
-        from ganger.questions.requested_changes import (
-            RequestedChanges,
-            WhatIfOptions,
-            parse_node_changes,
-            read_change_manifests,
-        )
-        from ganger.whatif.deleted_jobs import parse_kind_to_delete
-        from ganger.whatif.whatif import DEADLINE_S
-
         _validate_choice("dry_run", dry_run, ("none", "server"))
         if deadline is None:
             deadline = DEADLINE_S
@@ -315,10 +306,7 @@ class ClusterQuestions(NamesRightForm, ABC):
 
     def replay(self, *, against_current: bool = False, until: When | None = None) -> ReplayResult:
         """Recompute each logged scheduling decision. The result is `same`, or has the first `divergence`."""
-        from ganger.questions.replaying import require_log
         from ganger.replay.replay import replay
-        from ganger.replay.snapshot_checker import snapshot_store_of
-        from ganger.replay.sources import StoredLog
 
         with self._locked_backend() as questions:
             require_log(questions.cluster)
@@ -344,8 +332,6 @@ class ClusterQuestions(NamesRightForm, ABC):
 
         `name` and `since` choose the steps. If a decision differs, its step is the last, and is always there.
         """
-        from ganger.questions.replaying import start_replay
-
         if namespace is not None and name is None:
             raise CannotDo(f"namespace: {namespace!r} needs a name")
         with self._locked_backend() as questions:

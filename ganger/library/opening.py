@@ -22,6 +22,7 @@ from ganger.questions.settings import (
 from ganger.replay.sources import ArchivedLog
 from ganger.store.location import is_store_location
 from ganger.worker.load_plugins import load_installed_plugin
+lazy from ganger.sources.api_server.opening import resolve_cluster_access
 
 
 def open(  # noqa: A001 - as in `gzip.open`
@@ -48,8 +49,6 @@ def open(  # noqa: A001 - as in `gzip.open`
         if (observed := settings.observed) is None:
             return OpenedCluster(settings, namespace or DEFAULT_NAMESPACE)
         if not observed.files:
-            from ganger.sources.api_server.opening import resolve_cluster_access
-
             namespace = namespace or resolve_cluster_access(observed.context, observed.kubeconfig).namespace
         settings = replace(settings, observed=replace(observed, namespace=namespace))
         return OpenedCluster(settings, namespace or DEFAULT_NAMESPACE)

@@ -3,14 +3,13 @@
 import re
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from ganger.plan.load import CannotPlan, Load, load_of_trace
 from ganger.simulate.traces import read_trace
 from ganger.store.files.compression import is_exported_log, open_archive, reject_backup
-
-if TYPE_CHECKING:
-    from ganger.interpreting.workloads.jobs.job_kind import JobKind
+lazy from ganger.interpreting.workloads.jobs.job_kind import JobKind
+lazy from ganger.plan.saved_load import read_load_from_dump
 
 _MANIFEST_START: Final = re.compile(rb"\A[\s\[]*\{|^(?:- )?(?:apiVersion|kind|items):", re.MULTILINE)
 """The beginning of JSON, or a line of a manifest in YAML."""
@@ -31,8 +30,6 @@ def read_load_from_file(
         with open_archive(path, "r") as file:
             has_objects = _MANIFEST_START.search(file.read(_SNIFF_BYTES))
         if has_objects:
-            from ganger.plan.saved_load import read_load_from_dump  # slow to import
-
             return read_load_from_dump(path, declarations), ()
     trace = read_trace(path)
     if not trace.jobs:

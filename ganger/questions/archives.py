@@ -5,16 +5,22 @@ from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 from tempfile import NamedTemporaryFile
-from typing import IO, TYPE_CHECKING
+from typing import IO
 
 from ganger.domain.errors import CorruptLog
 from ganger.questions.errors import CannotDo
 from ganger.questions.notes import progress_bar
 from ganger.questions.settings import STDIO_PATH, Settings
 from ganger.store.errors import BadArchive
-
-if TYPE_CHECKING:
-    from ganger.store.chain import LogHead
+lazy from ganger.exporting.validate_log import validate_log
+lazy from ganger.questions.open_cluster import build_caches_or_warn, open_configured_store
+lazy from ganger.replay.sources import ArchivedLog
+lazy from ganger.store.chain import LogHead
+lazy from ganger.store.errors import StoreMissing, StreamNotEmpty
+lazy from ganger.store.files.archive import may_be_archive
+lazy from ganger.store.files.compression import first_line_of, open_archive, read_lines, reject_backup
+lazy from ganger.store.files.importing import import_log
+lazy from ganger.store.log import EventLog
 
 _CHUNK_BYTES = 1 << 20
 
@@ -27,8 +33,6 @@ def rereadable_path(file: Path, *, folders: bool = False, backups: bool = False)
     set. That flag is for the inputs of `-f`, which need not be logs or backups, even in a pipe.
     A backup raises WrongKindOfFile unless `backups` is set.
     """
-    from ganger.store.files.compression import reject_backup
-
     if file.is_dir() and not folders:
         raise CannotDo(f"{file} is a folder: give a file in it")
     with add_file_name_to_errors(file), _copy_if_pipe(file, any_content=folders) as path:
@@ -54,9 +58,6 @@ def _copy_if_pipe(file: Path, *, any_content: bool) -> Iterator[Path]:
 
 
 def _require_log_or_backup(beginning: Path, name: str) -> None:
-    from ganger.store.files.archive import may_be_archive
-    from ganger.store.files.compression import first_line_of
-
     if not may_be_archive(first_line_of(beginning)):
         raise CannotDo(f"{name} is neither an exported log nor a backup")
 
@@ -89,10 +90,6 @@ def display_name_of(file: Path) -> str:
 
 def require_empty_cluster_log(settings: Settings) -> None:
     """Raise StreamNotEmpty if the cluster has events. Call it before reading a long file."""
-    from ganger.questions.open_cluster import open_configured_store
-    from ganger.store.errors import StoreMissing, StreamNotEmpty
-    from ganger.store.log import EventLog
-
     with suppress(StoreMissing), open_configured_store(settings, create=False) as store:
         newest = EventLog(store, settings.cluster).head().position
         if newest:
@@ -101,12 +98,6 @@ def require_empty_cluster_log(settings: Settings) -> None:
 
 def import_exported_log(settings: Settings, path: Path) -> LogHead:
     """Import an exported log, after all its events were validated."""
-    from ganger.exporting.validate_log import validate_log
-    from ganger.questions.open_cluster import build_caches_or_warn, open_configured_store
-    from ganger.replay.sources import ArchivedLog
-    from ganger.store.files.compression import open_archive, read_lines
-    from ganger.store.files.importing import import_log
-
     log = ArchivedLog(path)
     log.beginning()  # first of all, whether it is a log
     require_empty_cluster_log(settings)

@@ -8,7 +8,7 @@ A damaged event does not fail the question: it is skipped, and a note of the pag
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from msgspec import UNSET
 from msgspec.structs import replace
@@ -26,9 +26,8 @@ from ganger.history.times.present import clock_time
 from ganger.store.chain import StoredEvent
 from ganger.store.skipped_damage import skipping_damage
 from ganger.worker.cluster import Cluster
-
-if TYPE_CHECKING:
-    from ganger.audit.story.items import StoryPage
+lazy from ganger.audit.story.items import StoryPage
+lazy from ganger.audit.story.story import build_story_page
 
 LARGEST_PAGE: Final = 10_000
 """The most items that a server sends in one page."""
@@ -97,8 +96,6 @@ def read_story_page(
     cluster: Cluster, ref: Ref, question: HistoryQuestion, *, sees: Callable[[str], bool] = always_visible
 ) -> StoryPage:
     """Return the waits and runs of a job, with their causes. Raises like `read_event_page`."""
-    from ganger.audit.story.story import build_story_page  # slow to import, and only this view needs it
-
     excerpt = _select_excerpt(cluster, ref, question).require_existing()
     story = build_story_page(
         excerpt,

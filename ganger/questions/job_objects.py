@@ -30,6 +30,7 @@ from ganger.questions.job_warnings import ServedSchedulers, warn_of_bare_pods, w
 from ganger.questions.manifest_files import Manifests, add_location_to_errors
 from ganger.questions.notes import format_kind_counts, print_note, warn
 from ganger.questions.targets import NamedObject
+lazy from ganger.interpreting.workloads.validation.operators.registry import raise_if_scheduling_is_invalid
 
 _Manifest = dict[str, Any]
 
@@ -215,10 +216,6 @@ def _validate_scheduling(document: Document) -> None:
     is_of_job = is_of_known_job_kind(document.value) or is_named_by_jobs(document.value)
     if not is_of_job or not _has_field(document.value.get("spec"), "scheduling"):
         return
-    from ganger.interpreting.workloads.validation.operators.registry import (
-        raise_if_scheduling_is_invalid,  # slow
-    )
-
     with _naming_location(document):
         raise_if_scheduling_is_invalid(document.value)
 

@@ -2,7 +2,6 @@
 
 from contextlib import ExitStack
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.history.times.present import present_time
@@ -12,27 +11,49 @@ from ganger.questions.notes import progress_bar
 from ganger.questions.targets import NameQuery, PeriodQuery
 from ganger.store.skipped_damage import skipping_damage
 from ganger.worker.cluster import Cluster
-
-if TYPE_CHECKING:
-    from ganger.audit.all_periods.items import PeriodPage
-    from ganger.audit.all_periods.pages import PeriodFilter
-    from ganger.audit.rejection_items import RejectionCounts, RejectionPage
-    from ganger.audit.rejections import Paging, RejectionFilter
-    from ganger.audit.story.items import StoryPage
-    from ganger.changes.items import Changes
-    from ganger.domain.kube.phrase import Ref
-    from ganger.history.history import EntryPage
-    from ganger.history.log_pages import LogPage
-    from ganger.history.times.moments import Moment
-    from ganger.interpreting.describing.queue_listing import QueueListing
-    from ganger.questions.history_question import HistoryQuestion
-    from ganger.questions.requested_changes import WhatIfOptions
-    from ganger.quota.listing import QuotaListing
-    from ganger.report.totals import GroupBy, Report
-    from ganger.reproduce.reproduce import Reproduction
-    from ganger.whatif.answer import WhatIf
-    from ganger.why.answer.explanation import Explanation
-    from ganger.why.waiting.overview_items import UnstartedJobs
+lazy from ganger.audit.all_periods.items import PeriodPage
+lazy from ganger.audit.all_periods.pages import PeriodFilter, list_periods
+lazy from ganger.audit.all_periods.shared_list import SharedPeriodList
+lazy from ganger.audit.rejection_causes.waits import WaitExaminer
+lazy from ganger.audit.rejection_items import RejectionCounts, RejectionPage
+lazy from ganger.audit.rejections import Paging, RejectionFilter, find_rejections, needs_examiner
+lazy from ganger.audit.story.items import StoryPage
+lazy from ganger.changes.items import Changes
+lazy from ganger.changes.listing import list_changes
+lazy from ganger.domain.kube.phrase import Ref
+lazy from ganger.history.gaps import asking_about_moment, damage_notes
+lazy from ganger.history.history import EntryPage
+lazy from ganger.history.log_pages import LogPage, log_page_of
+lazy from ganger.history.times.moments import Moment, as_start_of_period, parse_duration_us
+lazy from ganger.interpreting.describing.queue_listing import QueueListing
+lazy from ganger.questions.history_question import (
+    HistoryQuestion,
+    read_entry_page,
+    read_event_page,
+    read_story_page,
+)
+lazy from ganger.questions.requested_changes import WhatIfOptions
+lazy from ganger.queue.listing import queue_listing_of
+lazy from ganger.quota.listing import QuotaListing
+lazy from ganger.quota.tree import build_quota_listing, filter_listing
+lazy from ganger.report.projection import build_projection
+lazy from ganger.report.report import build_report
+lazy from ganger.report.totals import GroupBy, Report
+lazy from ganger.reproduce.last_rejection import find_past_rejection
+lazy from ganger.reproduce.redacting import open_redacted
+lazy from ganger.reproduce.reproduce import (
+    NothingToReproduce,
+    NotReproducible,
+    Reproduction,
+    reproduce,
+    require_pod_or_group,
+)
+lazy from ganger.whatif.answer import WhatIf
+lazy from ganger.whatif.skipped_creators import with_doubts_from_skipped
+lazy from ganger.whatif.whatif import whatif
+lazy from ganger.why.answer.explanation import Explanation
+lazy from ganger.why.question import search_budget, why, why_job
+lazy from ganger.why.waiting.overview_items import UnstartedJobs
 
 _HINT_SEARCH_S = 2.0
 
@@ -55,8 +76,6 @@ class LocalQuestions:
         self, target: NameQuery, *, at: str | None, level: int, deadline: float | None
     ) -> tuple[Explanation, bool]:
         """Return why an object or job has not started, and whether the name resolved to a job."""
-        from ganger.why.question import search_budget, why, why_job
-
         cluster = self.cluster
         moment = parse_moment_option(cluster, at)
         asked = resolve_name(cluster, target, Purpose.WHY, moment)
@@ -76,10 +95,6 @@ class LocalQuestions:
 
         Without `at`, a job that no longer waits is taken at its last rejection, and the first note says so.
         """
-        from ganger.history.times.moments import Moment
-        from ganger.reproduce.last_rejection import find_past_rejection
-        from ganger.reproduce.reproduce import NothingToReproduce, NotReproducible
-
         cluster = self.cluster
         moment = parse_moment_option(cluster, at) or Moment(cluster.position, present_time(cluster))
         asked = resolve_name(cluster, target, Purpose.WHY, moment)
@@ -98,10 +113,6 @@ class LocalQuestions:
     def _reproduce_at(
         self, moment: Moment, asked: ResolvedName, *, redact: bool, deadline: float | None
     ) -> Reproduction:
-        from ganger.history.gaps import asking_about_moment, damage_notes
-        from ganger.reproduce.redacting import open_redacted
-        from ganger.reproduce.reproduce import reproduce, require_pod_or_group
-
         cluster = self.cluster
         now = moment.now
         state = cluster.state_at(moment.position)
@@ -140,8 +151,6 @@ class LocalQuestions:
 
     @skipping_damage()
     def queue(self, *, at: str | None, wide: bool) -> QueueListing:
-        from ganger.queue.listing import queue_listing_of
-
         cluster = self.cluster
         moment = parse_moment_option(cluster, at)
         if moment is None:
@@ -151,8 +160,6 @@ class LocalQuestions:
     @skipping_damage()
     def quota(self, *, at: str | None, queue: str | None) -> QuotaListing:
         """Return the tree of quota queues, or only the part related to `queue`."""
-        from ganger.quota.tree import build_quota_listing, filter_listing
-
         cluster = self.cluster
         if (moment := parse_moment_option(cluster, at)) is None:
             found = build_quota_listing(cluster, cluster.state, present_time(cluster))
@@ -162,9 +169,6 @@ class LocalQuestions:
 
     @skipping_damage()
     def report(self, period: PeriodQuery, *, by: GroupBy, namespace: str | None) -> Report:
-        from ganger.report.projection import build_projection
-        from ganger.report.report import build_report
-
         cluster = self.cluster
         since, until = (
             parse_time_option(cluster, period.since, "--since"),
@@ -180,9 +184,6 @@ class LocalQuestions:
         self, period: PeriodQuery, *, position: int | None, with_harmless: bool, deadline: float | None
     ) -> Changes:
         """Return the operations of a period, or the operation at `position`. Shows progress on a terminal."""
-        from ganger.changes.listing import list_changes
-        from ganger.history.times.moments import as_start_of_period
-
         since = parse_moment_option(self.cluster, period.since, "--since", may_precede=True)
         until = parse_moment_option(self.cluster, period.until, "--until")
         with progress_bar("reading the changes") as bar:
@@ -198,21 +199,14 @@ class LocalQuestions:
 
     @skipping_damage()
     def history(self, target: NameQuery, question: HistoryQuestion) -> EntryPage:
-        from ganger.questions.history_question import read_entry_page
-
         return read_entry_page(self.cluster, *self._resolve_history(target, question))
 
     @skipping_damage()
     def events(self, target: NameQuery, question: HistoryQuestion) -> LogPage:
-        from ganger.history.log_pages import log_page_of
-        from ganger.questions.history_question import read_event_page
-
         return log_page_of(read_event_page(self.cluster, *self._resolve_history(target, question)).items)
 
     @skipping_damage()
     def story(self, target: NameQuery, question: HistoryQuestion) -> tuple[Ref, StoryPage]:
-        from ganger.questions.history_question import read_story_page
-
         ref, question = self._resolve_history(target, question)
         return ref, read_story_page(self.cluster, ref, question)
 
@@ -236,24 +230,17 @@ class LocalQuestions:
         deadline: float | None = None,
     ) -> RejectionPage | RejectionCounts:
         """Return the rejections that pass a filter, or their counts. A `target` has its own namespace."""
-        from ganger.audit.rejections import find_rejections, needs_examiner
-
         since = resolve_local_time(self.cluster, wanted.since, "--since")
         wanted = replace(wanted, since=since, until=resolve_local_time(self.cluster, wanted.until, "--until"))
         if target is not None:
             wanted = replace(wanted, namespace=None, object=resolve_history_target(self.cluster, target))
         examiner = None
         if needs_examiner(wanted, by, explain=explain):
-            from ganger.audit.rejection_causes.waits import WaitExaminer
-
             examiner = WaitExaminer(self.cluster, deadline)
         return find_rejections(self.cluster, wanted, by=by, paging=paging, examiner=examiner)
 
     def periods(self, wanted: PeriodFilter) -> PeriodPage:
         """Return the whole list. It has no cursor, so it goes to the end of the log, as a story does."""
-        from ganger.audit.all_periods.pages import list_periods
-        from ganger.audit.all_periods.shared_list import SharedPeriodList
-
         since = resolve_local_time(self.cluster, wanted.since, "--since")
         wanted = replace(wanted, since=since, until=resolve_local_time(self.cluster, wanted.until, "--until"))
         return list_periods(SharedPeriodList(self.cluster, is_complete=True), wanted).page
@@ -261,10 +248,6 @@ class LocalQuestions:
     @skipping_damage()
     def whatif(self, asked: WhatIfOptions) -> WhatIf:
         """Simulate the changes and return their effects. Writes to the store only with `--save`."""
-        from ganger.history.times.moments import parse_duration_us
-        from ganger.whatif.skipped_creators import with_doubts_from_skipped
-        from ganger.whatif.whatif import whatif
-
         moment = parse_moment_option(self.cluster, asked.at)
         changes = asked.changes.with_resolved_deletions(
             lambda target: resolve_name(self.cluster, target, Purpose.WHY, moment)

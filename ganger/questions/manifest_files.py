@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from decimal import Decimal
 from io import BytesIO
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, BinaryIO, NamedTuple, overload
+from typing import Any, BinaryIO, NamedTuple, overload
 
 from ganger.domain.errors import Refused
 from ganger.domain.kube.wording import count_noun
@@ -20,9 +20,10 @@ from ganger.questions.notes import format_kind_counts, print_note, warn
 from ganger.sources.saved.reader import read_saved_files
 from ganger.store.errors import BadArchive
 from ganger.store.files.compression import reject_log_or_backup
-
-if TYPE_CHECKING:
-    from ganger.interpreting.workloads.jobs.job_kind import JobKind
+lazy from ganger.domain.state.labelled_manifests import groups_implied_by_pods
+lazy from ganger.interpreting.workloads.jobs.job_kind import JobKind
+lazy from ganger.interpreting.workloads.jobs.pods_of_jobs import is_of_known_job_kind, owners_of_given_pods
+lazy from ganger.interpreting.workloads.user_job_kinds import parse_job_kinds
 
 STANDARD_INPUT = "-"
 
@@ -96,9 +97,6 @@ def read_manifests(
 
     Raises CannotDo for a missing path or no manifests, and BadRequest with the location for bad syntax.
     """
-    from ganger.domain.state.labelled_manifests import groups_implied_by_pods
-    from ganger.interpreting.workloads.jobs.pods_of_jobs import is_of_known_job_kind, owners_of_given_pods
-
     documents: list[Document] = []
     left_out: list[dict[str, Any]] = []
     for path in paths:
@@ -147,8 +145,6 @@ def _looks_like_saved_cluster(objects: Sequence[Any]) -> bool:
 
 def read_job_kinds(paths: Sequence[str | PastedText]) -> tuple[JobKind, ...]:
     """Read the JobKind declarations in `paths`. Raises CannotDo for a missing file, and BadRequest."""
-    from ganger.interpreting.workloads.user_job_kinds import parse_job_kinds
-
     documents = (each for path in paths for each in _documents_in(path, recursive=False))
     return parse_job_kinds((each.value, each.location) for each in documents)
 

@@ -8,7 +8,6 @@ import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING
 
 from ganger.domain.errors import Expired
 from ganger.history.times.written_times import (
@@ -20,10 +19,10 @@ from ganger.history.times.written_times import (
 )
 from ganger.questions.errors import InvalidOption
 from ganger.questions.notes import print_note_once
-
-if TYPE_CHECKING:
-    from ganger.history.times.moments import Moment
-    from ganger.worker.cluster import Cluster
+lazy from ganger.history.times import moments
+lazy from ganger.history.times.moments import Moment, human_time_to_rfc3339
+lazy from ganger.worker.cluster import Cluster
+lazy from ganger.worker.listed_cluster import ListedCluster
 
 MOMENT_FORMS_TEXT = (
     "a position (120), a time (02:00, yesterday 14:30, 2026-12-17, or RFC 3339) or an age (2h)"
@@ -61,9 +60,6 @@ def parse_moment_option(
     text = resolve_local_time(cluster, text, option)
     if text is None:
         return None
-    from ganger.history.times import moments
-    from ganger.worker.listed_cluster import ListedCluster
-
     try:
         with _reraise_as_usage_error(text, option):
             return moments.resolve_moment(cluster, text, may_precede=may_precede)
@@ -76,8 +72,6 @@ def parse_moment_option(
 
 def parse_time_option(cluster: Cluster, text: str | None, option: str) -> int | None:
     """Like `parse_moment_option`, but return only the time in microseconds, even outside the log."""
-    from ganger.history.times import moments
-
     text = resolve_local_time(cluster, text, option)
     with _reraise_as_usage_error(text, option):
         return None if text is None else moments.parse_time_us(cluster, text)
@@ -87,8 +81,6 @@ def resolve_local_time(cluster: Cluster, text: str | None, option: str) -> str |
     """Convert a time such as `10:15` to RFC 3339 by the cluster's clock, and echo it. Other text stays."""
     if text is None or not is_day_or_clock_time(text):
         return text
-    from ganger.history.times.moments import human_time_to_rfc3339
-
     with _reraise_as_usage_error(text, option):
         exact = human_time_to_rfc3339(cluster, text, zone=None)
     assert exact is not None

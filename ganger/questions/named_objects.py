@@ -9,7 +9,6 @@ from collections.abc import Callable, Iterable, Sequence
 from enum import StrEnum
 from functools import cached_property, partial
 from itertools import chain, product
-from typing import TYPE_CHECKING
 
 import msgspec
 from msgspec.structs import replace
@@ -20,13 +19,32 @@ from ganger.domain.kube.phrase import Audience, Ref, always_visible
 from ganger.domain.kube.wording import count_noun, nearest_name
 from ganger.questions.notes import print_note
 from ganger.questions.targets import NamedObject, NameQuery, split_name
-
-if TYPE_CHECKING:
-    from ganger.domain.state.state import State
-    from ganger.history.lookup.find import FoundObject
-    from ganger.history.lookup.gang_declarations import GangDeclaration
-    from ganger.history.times.moments import Moment
-    from ganger.worker.cluster import Cluster
+lazy from ganger.advising.unread_kinds import doubting_not_found
+lazy from ganger.domain.state.state import State
+lazy from ganger.history.gaps import add_gaps_to_not_found
+lazy from ganger.history.job_subjects import find_owning_job
+lazy from ganger.history.lookup.absent_gangs import find_declaration, may_be_absent
+lazy from ganger.history.lookup.find import (
+    AmbiguousName,
+    FoundObject,
+    find_of_stored_kind,
+    gangs_of_workload,
+    not_found_with_hint,
+    with_date_of_cut,
+)
+lazy from ganger.history.lookup.gang_declarations import GangDeclaration
+lazy from ganger.history.lookup.made_by import is_workload_kind
+lazy from ganger.history.lookup.named_jobs import JobFinder
+lazy from ganger.history.lookup.namespaces import current_namespaces, has_had_namespace
+lazy from ganger.history.lookup.recorded_kinds import find_recorded_kind, find_recorded_object
+lazy from ganger.history.stops import stops_of_job
+lazy from ganger.history.times.moments import Moment
+lazy from ganger.history.times.present import present_time
+lazy from ganger.interpreting.describing.stop_words import describe_last_eviction
+lazy from ganger.interpreting.workloads.gang_systems.registry import adapter_for_kind
+lazy from ganger.interpreting.workloads.jobs.owners import owning_job_of
+lazy from ganger.why.case.past_cluster import PastCluster
+lazy from ganger.worker.cluster import Cluster
 
 
 class Purpose(StrEnum):
@@ -75,8 +93,6 @@ def resolve_name(
     cluster: Cluster, target: NameQuery, purpose: Purpose, at: Moment | None = None
 ) -> ResolvedName:
     """Return what the user has named, now or as of `at`, and print its notes. Raises NotFound, WrongUse."""
-    from ganger.history.gaps import add_gaps_to_not_found
-    from ganger.history.times.present import present_time
 
     def load_state() -> State:
         return cluster.state if at is None else cluster.state_at(at.position)
@@ -134,13 +150,9 @@ class NameResolver:
         return resolved
 
     def _is_namespace(self, word: str) -> bool:
-        from ganger.history.lookup.namespaces import has_had_namespace
-
         return has_had_namespace(self._cluster, self._state, word)
 
     def _with_unknown_namespace(self, word: str, name: str, error: NotFound) -> NotFound:
-        from ganger.history.lookup.namespaces import current_namespaces
-
         is_kind_unknown = error.kind == word and not error.name
         if not is_kind_unknown:
             return error
@@ -154,8 +166,6 @@ class NameResolver:
 
         The whole name of a gang without Pods wins over a part of another name, and over another namespace.
         """
-        from ganger.history.lookup.find import AmbiguousName
-
         may_be_gang = kind_word is None or find_stored_kind(kind_word) is POD_GROUP
         if not may_be_gang:
             return self._find_logged(kind_word, namespace, name, only=only)
@@ -177,8 +187,6 @@ class NameResolver:
 
     def find_job_for_gang(self, namespace: str, name: str, position: int | None) -> ResolvedName | None:
         """Return the job that stands for the PodGroup in a URL's path; None if it stands for itself."""
-        from ganger.history.lookup.absent_gangs import may_be_absent
-
         is_absent = partial(may_be_absent, self._cluster.log, f"{namespace}/{name}", position)
         if not is_absent(after_deletion=self._purpose is Purpose.WHY):
             return None
@@ -186,8 +194,6 @@ class NameResolver:
 
     def _find_declared(self, places: Sequence[str | None], name: str, *, search: bool) -> ResolvedName | None:
         """Find the job that declares a gang without Pods. A deleted gang keeps its own history."""
-        from ganger.history.lookup.absent_gangs import find_declaration
-
         find = partial(
             find_declaration, self._cluster.log, self._state, after_deletion=self._purpose is Purpose.WHY
         )
@@ -198,8 +204,6 @@ class NameResolver:
         return None
 
     def _resolve_declaration(self, gang: str, declaration: GangDeclaration) -> ResolvedName:
-        from ganger.history.lookup.named_jobs import JobFinder
-
         job = declaration.job
         title = f"{job.kind.lower()}/{job.key}"
         note = f"the gang {gang} has no Pods, so this is about {title}, which declares it"
@@ -223,13 +227,10 @@ class NameResolver:
         if (kind := find_stored_kind(kind_word)) is not None:
             name = self._name_to_look_up(name) if kind is POD_GROUP else name.lower()
             return self._find_stored_object(kind, namespace, name, only=only)
-        if self._purpose is Purpose.HISTORY:
-            from ganger.history.lookup.recorded_kinds import find_recorded_kind, find_recorded_object
-
-            if (kind := find_recorded_kind(kind_word)) is not None:
-                return ResolvedName(
-                    find_recorded_object(self._cluster.log, kind, namespace, name, only=only).subject
-                )
+        if self._purpose is Purpose.HISTORY and (kind := find_recorded_kind(kind_word)) is not None:
+            return ResolvedName(
+                find_recorded_object(self._cluster.log, kind, namespace, name, only=only).subject
+            )
         return self._find_job(kind_word, namespace, name.lower(), only=only)
 
     def _name_to_look_up(self, name: str) -> str:
@@ -242,8 +243,6 @@ class NameResolver:
         return name if is_name_of_gang else name.lower()
 
     def _find_stored_object(self, kind: Kind, namespace: str, name: str, *, only: bool) -> ResolvedName:
-        from ganger.history.lookup.find import find_of_stored_kind, gangs_of_workload
-
         match = find_of_stored_kind(self._cluster, self._state, kind, namespace, name, only=only)
         if match is None:
             raise self._missing_object_error(kind, kind.key_of(namespace, name))
@@ -257,19 +256,12 @@ class NameResolver:
         return ResolvedName(match.subject, notes=notes)
 
     def _missing_object_error(self, kind: Kind, key: str) -> NotFound:
-        from ganger.history.lookup.find import not_found_with_hint, with_date_of_cut
-
         if self._purpose is Purpose.WHY:
-            from ganger.why.case.past_cluster import PastCluster
-
             return PastCluster(self._cluster, self._state, self._state.at).explain_not_found(kind, key)
         return with_date_of_cut(self._cluster.log, not_found_with_hint(self._state, kind, key))
 
     def _find_job(self, kind_word: str | None, namespace: str, name: str, *, only: bool) -> ResolvedName:
         """Find a job, or else what is left of it. Without a kind, also find a gang, a Pod or a node."""
-        from ganger.advising.unread_kinds import doubting_not_found
-        from ganger.history.lookup.named_jobs import JobFinder
-
         finder = JobFinder(self._cluster, self._state, namespace, only=only)
         with doubting_not_found(self._state, namespace if only else ""):
             match = (
@@ -288,8 +280,6 @@ class NameResolver:
     ) -> ResolvedName:
         """Return the first match. A history is that of its whole job, if that job was named."""
         if self._purpose is Purpose.HISTORY and matches[0].asked:
-            from ganger.history.job_subjects import find_owning_job
-
             member = Ref.parse(matches[0].subject)
             if (job := find_owning_job(self._cluster, member, kind_word, name)) != member:
                 return _job_with_note(name, job)
@@ -308,10 +298,6 @@ class NameResolver:
         """Describe the last recorded eviction in the Pod's job; empty for none, or a job of another name."""
         if not self._cluster.is_observed or pod not in self._state.pods:
             return ""
-        from ganger.history.stops import stops_of_job
-        from ganger.interpreting.describing.stop_words import describe_last_eviction
-        from ganger.interpreting.workloads.jobs.owners import owning_job_of
-
         job = owning_job_of(self._cluster.manifest_at(self._state.pods[pod].manifest)["metadata"])
         if job is None or Ref.parse(job).name != job_name:
             return ""
@@ -329,16 +315,11 @@ def _and_others(matches: Sequence[object], noun: str) -> str:
 
 def is_well_known_kind(word: str) -> bool:
     """Return True if `word` is a kind in every cluster, unlike that of a custom job."""
-    from ganger.history.lookup.made_by import is_workload_kind
-    from ganger.history.lookup.recorded_kinds import find_recorded_kind
-
     return bool(find_stored_kind(word) or is_workload_kind(word) or find_recorded_kind(word))
 
 
 def require_objects_exist(cluster: Cluster, targets: Iterable[NamedObject]) -> list[tuple[Kind, str]]:
     """Return each target's kind and key. Raises NotFound, with a hint if it is in another namespace."""
-    from ganger.history.lookup.find import not_found_with_hint
-
     found = [(target.kind, target.key) for target in targets]
     for kind, key in found:
         if cluster.get_object(kind, key) is None:
@@ -350,8 +331,6 @@ def find_stored_kind(name: str) -> Kind | None:
     """Return the Kind for a name such as `pod` or `podgroup.scheduling.volcano.sh`; None for job kinds."""
     if "." not in name:
         return find_kind(name)
-    from ganger.interpreting.workloads.gang_systems.registry import adapter_for_kind
-
     short, _, group = name.lower().partition(".")
     kind = find_kind(short)
     return kind if kind is not None and adapter_for_kind(group, kind.name) else find_kind(name)

@@ -7,6 +7,8 @@ from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import ContextVar
 
+lazy from ganger.domain.kube.wording import count_noun
+
 _COLLECTED_NOTES: ContextVar[list[str] | None] = ContextVar("notes", default=None)
 
 
@@ -106,7 +108,5 @@ def print_logs_as_notes(logger: str) -> Iterator[None]:
 
 def format_kind_counts(kinds: Counter[str]) -> str:
     """Format counts by kind, the largest first: `98 Pods, 12 Nodes`."""
-    from ganger.domain.kube.wording import count_noun
-
     ranked = sorted(kinds.items(), key=lambda item: (-item[1], item[0]))
     return ", ".join(count_noun(count, kind) for kind, count in ranked)

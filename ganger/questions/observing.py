@@ -6,7 +6,6 @@ from contextlib import ExitStack, closing, contextmanager, nullcontext
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import TYPE_CHECKING
 
 from ganger.domain.events import ClusterObserved, NotUnderstood
 from ganger.domain.kube.kinds import NODE
@@ -32,9 +31,12 @@ from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.folded_log import SMALL_CLUSTER_SIZE
 from ganger.worker.listed_cluster import ListedCluster
-
-if TYPE_CHECKING:
-    from ganger.store.engine import Store
+lazy from ganger.advising.unread_objects import find_unread_nodes
+lazy from ganger.exporting.validate_log import validate_log
+lazy from ganger.replay.sources import ArchivedLog
+lazy from ganger.sources.api_server.opening import open_live_cluster_source
+lazy from ganger.store.engine import Store
+lazy from ganger.store.files.importing import import_log
 
 _MAX_UNREAD_NOTES = 5
 _SMALL_FILE_BYTES = 1 << 20
@@ -66,10 +68,6 @@ def _rereadable_paths(observed: ObservedCluster, opened: ExitStack) -> list[tupl
 
 def _cluster_from_export(path: Path, opened: ExitStack) -> Cluster:
     """Import an exported log into a temporary store. The cluster's clock is at the last event."""
-    from ganger.exporting.validate_log import validate_log
-    from ganger.replay.sources import ArchivedLog
-    from ganger.store.files.importing import import_log
-
     store = _temporary_store(opened)
     with progress_bar("reading") as bar, open_archive(path, "r") as source:
         validate_log(ArchivedLog(path), bar)
@@ -196,8 +194,6 @@ def open_sources(
 ) -> list[ObservationSource]:
     """Open the cluster's saved files, or else its API server. The ExitStack `opened` closes them."""
     if not observed.files:
-        from ganger.sources.api_server.opening import open_live_cluster_source
-
         running = open_live_cluster_source(
             observed.context,
             observed.kubeconfig,
@@ -251,8 +247,6 @@ def missing_data_notes(cluster: Cluster) -> list[str]:
         [] if state.observed is None else summarize_missing_rights(state.observed.lacks, scope_of(state))
     )
     if not missing and not state.node_records:
-        from ganger.advising.unread_objects import find_unread_nodes
-
         is_empty = has_listed_all(state, NODE) or find_unread_nodes(cluster, state) is None
         unsaved = "no Node was read, so ganger cannot tell what fits: save the Nodes, too"
         missing.append("the cluster has no Nodes" if is_empty else unsaved)

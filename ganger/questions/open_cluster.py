@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
+lazy from tempfile import TemporaryFile
 
 from ganger.domain.errors import GangerError
 from ganger.questions.errors import CannotDo
@@ -16,6 +17,9 @@ from ganger.store.errors import DamagedEvent, StoreError, StoreMissing
 from ganger.store.log import EventLog
 from ganger.worker.clocks import Clock, SystemClock
 from ganger.worker.cluster import CLUSTER_NAME, CLUSTER_NAME_RULE, Cluster
+lazy from ganger.report.caches import build_caches
+lazy from ganger.store.files.archive import export_log
+lazy from ganger.store.files.importing import import_log
 
 
 @contextmanager
@@ -113,8 +117,6 @@ def may_write_caches(settings: Settings) -> bool:
 
 def build_caches_or_warn(store: Store, names: Iterable[str]) -> None:
     """Build the caches of the named clusters. Answers do not need them, so a failure only warns."""
-    from ganger.report.caches import build_caches
-
     for name in names:
         try:
             with progress_bar(f"building the caches of {name}") as bar:
@@ -150,11 +152,6 @@ def _print_cluster_notes(cluster: Cluster) -> None:
 @contextmanager
 def create_cluster_atomically(settings: Settings, clock: Clock) -> Iterator[Cluster]:
     """Yield a new cluster in a temporary store. If nothing fails, copy it to the store in one transaction."""
-    from tempfile import TemporaryDirectory, TemporaryFile
-
-    from ganger.store.files.archive import export_log
-    from ganger.store.files.importing import import_log
-
     with TemporaryFile() as archive:
         with TemporaryDirectory() as folder:
             scratch = Settings(str(Path(folder) / "new.db"), settings.cluster)

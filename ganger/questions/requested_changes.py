@@ -32,6 +32,9 @@ from ganger.whatif.whatif import DEADLINE_S, strip_version_fields
 from ganger.why.submitted.pod_dry_run import PodDryRun
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
+lazy from ganger.sources.api_server.client import ApiClient
+lazy from ganger.sources.api_server.dry_run import DryRunAnswer, DryRunSender
+lazy from ganger.sources.api_server.opening import resolve_cluster_access
 
 
 @dataclass(frozen=True)
@@ -48,10 +51,6 @@ class RequestedChanges:
         self, settings: Settings, paths: Sequence[str | PastedText], *, recursive: bool = False
     ) -> RequestedChanges:
         """Return a copy with the manifests after a server-side dry run. Raises CannotDo on rejection."""
-        from ganger.sources.api_server.client import ApiClient
-        from ganger.sources.api_server.dry_run import DryRunAnswer, DryRunSender
-        from ganger.sources.api_server.opening import resolve_cluster_access
-
         answers: list[DryRunAnswer] = []
 
         def dry_run_document(document: Document) -> Document:

@@ -4,12 +4,9 @@ import os
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from ganger.sources.api_server.overrides import NO_OVERRIDES, Overrides
-
-if TYPE_CHECKING:
-    from ganger.interpreting.workloads.jobs.job_kind import JobKind
+lazy from ganger.interpreting.workloads.jobs.job_kind import JobKind
 
 DEFAULT_STORE = "ganger.db"
 DEFAULT_CLUSTER = "default"
@@ -43,7 +40,7 @@ class Settings:
     store: str
     cluster: str
     observed: ObservedCluster | None = None
-    declarations: tuple[JobKind, ...] | None = None
+    declarations: "tuple[JobKind, ...] | None" = None  # noqa: UP037 - or the class would load it
     """The kinds of job that `--kinds` declares; None if it is not given."""
     kind_files: tuple[str, ...] = ()
 

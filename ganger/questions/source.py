@@ -5,14 +5,12 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from threading import Lock
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from ganger.questions.notes import collect_notes
 from ganger.questions.settings import Settings
-
-if TYPE_CHECKING:
-    from ganger.worker.cluster import Cluster
-
+lazy from ganger.questions.open_cluster import open_stored_cluster
+lazy from ganger.worker.cluster import Cluster
 
 LIST_CACHE_TTL_S: Final = 10
 """Seconds for which a running cluster's list is reused, since questions often come in a row."""
@@ -29,8 +27,6 @@ def open_source(
         from ganger.questions.observing import open_saved_or_running_cluster
 
         return open_saved_or_running_cluster(settings.observed, settings.declarations)
-    from ganger.questions.open_cluster import open_stored_cluster
-
     return open_stored_cluster(settings, writable=writable, for_the_past=for_the_past)
 
 

@@ -8,6 +8,11 @@ from typing import Final, NamedTuple
 from ganger.domain.kube.kinds import Kind, find_kind, kind_named
 from ganger.questions.errors import WrongUse
 from ganger.questions.settings import ObservedCluster
+lazy from ganger.sources.api_server.opening import (
+    expand_kind_name,
+    needs_kind_discovery,
+    resolve_cluster_access,
+)
 
 NAME_FORMS: Final = "NAME, KIND/NAME, NAMESPACE/NAME or KIND/NAMESPACE/NAME"
 
@@ -132,12 +137,6 @@ def scope_cluster_read_to_target(
 
 def _find_served_kind(word: str, observed: ObservedCluster) -> str | None:
     """Return the kind that `word` means in a running cluster, in full for an unknown short name; or None."""
-    from ganger.sources.api_server.opening import (
-        expand_kind_name,
-        needs_kind_discovery,
-        resolve_cluster_access,
-    )
-
     if not needs_kind_discovery(word):
         return word
     access = resolve_cluster_access(observed.context, observed.kubeconfig, overrides=observed.overrides)

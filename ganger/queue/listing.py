@@ -15,6 +15,8 @@ from ganger.interpreting.describing.queue_listing import QueuedEntity, QueueList
 from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.store.skipped_damage import skipped_events, skipping_damage
 from ganger.worker.cluster import Cluster
+lazy from ganger.history.wait import overtakers_among
+lazy from ganger.queue.observed_queue import observed_queue, with_jobs_and_order_of_kueue
 
 MAX_WIDE_ENTITIES: Final = 100
 """A wide listing shows contention for the first entities only: each takes milliseconds."""
@@ -23,15 +25,8 @@ MAX_WIDE_ENTITIES: Final = 100
 @skipping_damage()
 def queue_listing_of(cluster: Cluster, state: State, now: int, *, wide: bool = False) -> QueueListing:
     """Return the scheduling queue at `now` (microseconds). `wide` adds blocking and overtaking jobs."""
-    if not state.is_observe_only:
-        listing = list_queue(state, now)
-    else:
-        from ganger.queue.observed_queue import observed_queue  # it loads all that explains a refusal
-
-        listing = observed_queue(cluster, state, now)
+    listing = observed_queue(cluster, state, now) if state.is_observe_only else list_queue(state, now)
     if state.read_objects.get(KUEUE_WORKLOAD.name):
-        from ganger.queue.observed_queue import with_jobs_and_order_of_kueue
-
         listing = with_jobs_and_order_of_kueue(cluster, state, now, listing)
     if wide:
         listing = with_blockers_and_overtakers(cluster, state, listing)
@@ -47,8 +42,6 @@ def with_blockers_and_overtakers(cluster: Cluster, state: State, listing: QueueL
 
 
 def _row_with_blocking_jobs(cluster: Cluster, state: State, waiter: QueuedEntity) -> QueuedEntity:
-    from ganger.history.wait import overtakers_among  # it loads the readers of jobs
-
     entity = state.queue.entities.get(waiter.entity)
     contention = None if entity is None else find_contested_resource(state, entity)
     if entity is None or contention is None:

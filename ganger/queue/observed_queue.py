@@ -39,6 +39,8 @@ from ganger.why.case.case import Case
 from ganger.why.doors.queue import first_finding_of_queue, read_kueue_snapshot
 from ganger.why.waiting.failed_checks import CheckGuard
 from ganger.worker.cluster import Cluster
+lazy from ganger.interpreting.quota import order
+lazy from ganger.interpreting.quota.stop_reasons import cluster_queue_of, workload_stop_reasons
 
 _LANES = (BINDING, *Lane)
 
@@ -98,9 +100,6 @@ def with_jobs_and_order_of_kueue(
     cluster: Cluster, state: State, now: int, listing: QueueListing
 ) -> QueueListing:
     """Name the job of each Workload, and number the gated ones in the order of their ClusterQueue."""
-    from ganger.interpreting.quota import order
-    from ganger.interpreting.quota.stop_reasons import cluster_queue_of, workload_stop_reasons
-
     queues = read_kueue_snapshot(Case(cluster, state, now, Ref("", "", "")))
     objects, lines = queues.objects, dict[str, list[tuple[object, QueuedEntity]]]()
     workloads = {

@@ -13,6 +13,8 @@ from ganger.history.gaps import asking_about_moment, describe_gaps_at
 from ganger.interpreting.workloads.read_scope import forbidden_resources
 from ganger.quota.listing import QueuesOfSystem, QuotaJob, QuotaListing, QuotaQueue
 from ganger.worker.cluster import Cluster
+lazy from ganger.quota.gang_queues import kai_queues, volcano_queues
+lazy from ganger.quota.kueue import kueue_queues
 
 _QUEUE_KINDS: Final = (
     "ClusterQueue.kueue.x-k8s.io",
@@ -73,9 +75,6 @@ def filter_listing(
 def _queues_by_system(cluster: Cluster, state: State, now: int) -> list[QueuesOfSystem]:
     if state.observed is None:
         return []
-    from ganger.quota.gang_queues import kai_queues, volcano_queues
-    from ganger.quota.kueue import kueue_queues  # it loads the model of Kueue
-
     return [
         kueue_queues(cluster, state, now),
         *(each(state, cluster.manifests_at) for each in (volcano_queues, kai_queues)),

@@ -12,6 +12,7 @@ from ganger.domain.answers import JsonFields
 from ganger.domain.errors import BadRequest
 from ganger.interpreting.findings.stops import StopCause
 from ganger.interpreting.gpus.cards import CARD, Gpus
+lazy from ganger.interpreting.admission.names import qualified_name_errors
 
 GroupBy = str
 """One of GROUPINGS, or `label=KEY`."""
@@ -51,8 +52,6 @@ def grouping_label_key(by: GroupBy) -> str | None:
 
 def grouping_error_message(by: object) -> str | None:
     """Return an error message if the report's group-by option is invalid; else None."""
-    from ganger.interpreting.admission.names import qualified_name_errors  # `why` needs none of it
-
     if not isinstance(by, str) or (key := grouping_label_key(by)) is None:
         return None if by in GROUPINGS else f"must be one of {ALL_GROUPINGS}"
     return next((f"must have the key of a label: {fault}" for fault in qualified_name_errors(key)), None)

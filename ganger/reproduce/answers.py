@@ -5,7 +5,7 @@ from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 
@@ -19,9 +19,7 @@ from ganger.why.comparing.same_answer import Answer, answer_of, answer_of_crash
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.listed_cluster import ListedCluster
-
-if TYPE_CHECKING:
-    from ganger.store.engine import Store
+lazy from ganger.store.engine import Store
 
 
 def answer_of_dump(dump: Mapping[str, Any], job: Ref) -> Answer:

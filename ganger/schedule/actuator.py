@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import Final, Protocol
 
 from ganger.domain.events import Event, Payload, PodAssumed, PodEvicted
 from ganger.domain.kube.resources import PODS
@@ -12,9 +12,7 @@ from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.store.skipped_damage import skipping_damage
 from ganger.worker.cluster import Cluster
-
-if TYPE_CHECKING:
-    from ganger.schedule.api_requests import RequestSender
+lazy from ganger.schedule.api_requests import RequestSender
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,7 +28,7 @@ class TurnContext:
     """True after a start or a takeover. The remaining work must then be read from the State, not `events`."""
     version_of: Callable[[str, str], str]
     """The newest resourceVersion of an object, by kind (`Pod`) and key; empty if it is gone."""
-    requests: RequestSender
+    requests: "RequestSender"  # noqa: UP037 - or the class would load it
 
 
 class Actuator(Protocol):

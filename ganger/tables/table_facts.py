@@ -2,17 +2,20 @@
 
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
-from typing import TYPE_CHECKING
 
 import msgspec
 
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD_GROUP, Kind
-
-if TYPE_CHECKING:  # a command that asks a server has no State
-    from ganger.domain.objects import Group
-    from ganger.domain.state.state import State
-    from ganger.interpreting.describing.figures.groups import Quorum
-    from ganger.worker.cluster import Cluster
+lazy from ganger.domain.objects import Group
+lazy from ganger.domain.queue.queue import Lane
+lazy from ganger.domain.state.state import State
+lazy from ganger.explaining.question import Question, build_quorum, count_ended_pods_by_group, group_verdict
+lazy from ganger.history.group_endings import state_from_life
+lazy from ganger.interpreting.describing.figures.groups import Quorum
+lazy from ganger.interpreting.describing.figures.verdicts import VerdictKind
+lazy from ganger.interpreting.describing.queue_listing import BINDING, shown_lane_of
+lazy from ganger.interpreting.workloads.lives.ending import LifeState
+lazy from ganger.worker.cluster import Cluster
 
 
 class GroupRowValues(msgspec.Struct, frozen=True):
@@ -79,18 +82,6 @@ def _extended_resource_names(state: State) -> list[str]:
 def _group_row_values_by_key(
     cluster: Cluster, state: State, kind: Kind, keys: Collection[str], now: int
 ) -> dict[str, GroupRowValues]:
-    from ganger.domain.queue.queue import Lane
-    from ganger.explaining.question import (
-        Question,
-        build_quorum,
-        count_ended_pods_by_group,
-        group_verdict,
-    )
-    from ganger.history.group_endings import state_from_life
-    from ganger.interpreting.describing.figures.verdicts import VerdictKind
-    from ganger.interpreting.describing.queue_listing import BINDING, shown_lane_of
-    from ganger.interpreting.workloads.lives.ending import LifeState
-
     question = Question(state, now, None, None)
     ended: Counter[str | None] | None = None
     binding = {state.pods[pod].group for pod in state.assumed}
@@ -119,8 +110,6 @@ def _group_row_values_by_key(
 
 def _status_below_minimum(state: State, group: Group, ended: Counter[str | None]) -> str | None:
     """Return the status of a gang that has no pending Pod; None if it has its minimum."""
-    from ganger.interpreting.describing.figures.verdicts import VerdictKind
-
     counts = state.member_counts()
     bound = state.bound_pods_below(group.kind, group.key)
     staying = Counter(pod.group for pod in bound if pod.deletion is None)

@@ -29,6 +29,7 @@ from ganger.worker.batch import Batch, RequestOutcome
 from ganger.worker.controllers import manager, namespaces
 from ganger.worker.cycle_worker import count_steps_until_livelock, earliest_time
 from ganger.worker.object_views import as_admission_object, record_of
+lazy from ganger.testing.log_files import export_test_log
 
 
 class MemoryCluster(MemoryLog):
@@ -133,8 +134,6 @@ class MemoryCluster(MemoryLog):
 
     def export(self, path: StrPath) -> Path:
         """Write the log for `ganger.open` and the commands, and return its path. `.zst` compresses it."""
-        from ganger.testing.log_files import export_test_log  # the store is slow to import
-
         with self._open_for_question() as cluster:
             return export_test_log(cluster.log, path)
 

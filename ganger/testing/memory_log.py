@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from datetime import timedelta
 from itertools import pairwise
-from typing import TYPE_CHECKING, NamedTuple, Self
+from typing import NamedTuple, Self
 
 import msgspec
 
@@ -24,9 +24,8 @@ from ganger.testing.manifests import Manifest, key_of
 from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import count_steps_until_livelock
-
-if TYPE_CHECKING:
-    from ganger.why.answer.explanation import Explanation
+lazy from ganger.testing.temporary_store import temporary_store
+lazy from ganger.why.answer.explanation import Explanation
 
 
 def event_for_manifest(manifest: Manifest, change: str = "Added") -> ev.Payload:
@@ -139,8 +138,6 @@ class MemoryLog(ClusterQuestions):
 
     @contextmanager
     def _open_for_question(self) -> Iterator[Cluster]:
-        from ganger.testing.temporary_store import temporary_store  # SQLAlchemy is slow to import
-
         with temporary_store() as store:
             for outcome in EventLog(store, DEFAULT_CLUSTER).append_all(list(self.encode_batches())):
                 if isinstance(outcome, Exception):

@@ -30,6 +30,8 @@ from ganger.trial.job_removal import group_deleted_event, pod_deleted_event
 from ganger.trial.trial import Trial
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import manifest_in, record_of
+lazy from ganger.trial.admitted_gangs import assume_basic_policy
+lazy from ganger.trial.volcano_kai_rules import apply_system_topology, apply_task_and_gpu_share_rules
 
 _RECENT_EVENTS: Final = 20
 """So many events about a group are looked at for Pods that came as it was refused."""
@@ -152,8 +154,6 @@ class DryRunScheduler:
     def _decide(self, state: State) -> DryRunDecision | None:
         entity = self._entity_in(state)
         group = self._group_in(state)
-        from ganger.trial.admitted_gangs import assume_basic_policy
-
         trial = Trial(self.cluster, state, 0)
         if self.admit is not None and group is not None:
             trial, entity = self.admit(state)
@@ -167,8 +167,6 @@ class DryRunScheduler:
         if group is None or not group.foreign:
             opinion = self._try_entity(state, entity)
             return self._refusal_without_siblings(opinion) or opinion
-        from ganger.trial.volcano_kai_rules import apply_system_topology, apply_task_and_gpu_share_rules
-
         trial, group = trial.fork(), self._group_in(state) or group
         judged = apply_system_topology(trial, group)
         opinion = self._try_entity(trial.state, trial.state.queue.entities[entity.name])._replace(

@@ -35,6 +35,7 @@ from ganger.trial.job_removal import (
     removal_events,
     source_objects_of,
 )
+lazy from ganger.interpreting.workloads.queues.kueue.job_workloads import workload_of
 
 
 class EditedJob:
@@ -218,8 +219,6 @@ def _can_predict_workload(state: State, job: JobView) -> bool:
     """Return whether the model of Kueue could judge the job if it were new, and had no Workload."""
     if not state.read_objects.get(CLUSTER_QUEUE.name):
         return False
-    from ganger.interpreting.workloads.queues.kueue.job_workloads import workload_of
-
     predicted = workload_of(state, JobView(job.ref, (job.parts[0]._replace(uid="new"),)))
     return predicted is not None and not any(stop.cannot_tell for stop in predicted.stops)
 

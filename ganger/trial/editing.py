@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 from copy import deepcopy
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from msgspec import Raw, json
 
@@ -39,9 +39,7 @@ from ganger.interpreting.workloads.trimming.declaration import ReadKind
 from ganger.interpreting.workloads.undeclared_kinds import is_job_kind
 from ganger.trial.edited_jobs import EditedJob
 from ganger.trial.job_removal import objects_of_job, removal_events
-
-if TYPE_CHECKING:
-    from ganger.worker.batch import Batch
+lazy from ganger.worker.batch import Batch
 
 _DECLARED: Final = {kind.name: kind for kind in READ_KINDS}
 

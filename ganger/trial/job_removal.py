@@ -4,7 +4,7 @@ What has no owner stays: the user's own PodGroups, shared claims, and the retain
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from ganger.domain import events as ev
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM, POD, RESOURCE_CLAIM, WORKLOAD
@@ -17,9 +17,10 @@ from ganger.interpreting.workloads.jobs.owner_lookup import ManifestsAt, OwnerLo
 from ganger.interpreting.workloads.jobs.ownership import ownership_index_for
 from ganger.interpreting.workloads.read_kinds.gang_queues import KAI_POD_GROUP, VOLCANO_POD_GROUP
 from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD
-
-if TYPE_CHECKING:
-    from ganger.worker.batch import Batch
+lazy from ganger.interpreting.workloads.gang_systems.registry import ADAPTERS
+lazy from ganger.worker.batch import Batch
+lazy from ganger.worker.controllers.claim_release import with_consumers
+lazy from ganger.worker.controllers.controller import existing_manifest
 
 _KINDS_OF_GANGS: Final = (KUEUE_WORKLOAD.name, VOLCANO_POD_GROUP.name, KAI_POD_GROUP.name)
 _DELETIONS_OF_OWNERS: Final = (ev.PodDeleted, ev.PodGroupDeleted, ev.ObjectGone)
@@ -84,8 +85,6 @@ def is_implied_by_pods(group: Mapping[str, Any]) -> bool:
     """Return whether a group is no object of the cluster, but follows from its Pods, as from their labels."""
     if not (system := gang_system_of(group)):
         return False
-    from ganger.interpreting.workloads.gang_systems.registry import ADAPTERS
-
     return not any(each.kinds for each in ADAPTERS if each.system == system)
 
 
@@ -143,9 +142,6 @@ def collect_garbage(state: State, batch: Batch, applied: Iterable[ev.Payload]) -
 
 
 def _release_device_claims(state: State, batch: Batch, deleted: Collection[str]) -> None:
-    from ganger.worker.controllers.claim_release import with_consumers
-    from ganger.worker.controllers.controller import existing_manifest
-
     for key, claim in state.devices.claims.items():
         consumers = [each for each in claim.reserved_for if each.uid not in deleted]
         if claim.owner is not None and claim.owner.uid in deleted and not consumers:

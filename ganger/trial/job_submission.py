@@ -56,6 +56,10 @@ from ganger.trial.job_removal import group_deleted_event, source_objects_of
 from ganger.trial.planned_claims import PlannedClaims, group_claim_events
 from ganger.trial.requested_groups import group_new_pods
 from ganger.trial.trial import Trial
+lazy from ganger.interpreting.workloads.controllers.gangs import make_pod_group, with_inqueue_phase
+lazy from ganger.interpreting.workloads.gang_systems.kai import Kai
+lazy from ganger.interpreting.workloads.gang_systems.registry import ADAPTERS, adapter_for_scheduler
+lazy from ganger.trial.as_observed import gang_priority_updates, observed_events_for
 
 
 class CreatedObjects(NamedTuple):
@@ -98,8 +102,6 @@ class JobController:
 
     def knows_gang_of(self, roles: Sequence[PodRole]) -> bool:
         """Return whether the log shows a gang that the Pods of `roles` will join."""
-        from ganger.interpreting.workloads.gang_systems.kai import Kai
-
         sets, reason = self._pod_sets_of(roles)
         if reason or self._top is None:
             return False
@@ -152,9 +154,6 @@ class JobController:
         return [*events, *(event for group in groups for event in group_claim_events(after, group))]
 
     def _in_existing_group(self, events: list[Payload], group: Group) -> CreatedObjects:
-        from ganger.interpreting.workloads.controllers.gangs import with_inqueue_phase
-        from ganger.trial.as_observed import gang_priority_updates
-
         steps = [[*events, *gang_priority_updates(self._trial, events)]]
         for kind, source in source_objects_of(self._state, group):
             enqueued = with_inqueue_phase(source.manifest)
@@ -335,9 +334,6 @@ def create_pods_with_gang(
 
     `job` owns the Pods, or is the only Pod. The events `before` come first. Raises BadRequest.
     """
-    from ganger.interpreting.workloads.controllers.gangs import make_pod_group, with_inqueue_phase
-    from ganger.interpreting.workloads.gang_systems.registry import adapter_for_scheduler
-    from ganger.trial.as_observed import observed_events_for
 
     def events_for(*objects: Manifest) -> list[Payload]:
         owners = [] if job["kind"] == POD.name else [job]
@@ -359,8 +355,6 @@ def create_pods_with_gang(
 
 
 def _pod_set_refers_to_gang(pods: Manifest) -> bool:
-    from ganger.interpreting.workloads.gang_systems.registry import ADAPTERS
-
     pod = decode_as(
         {"metadata": {"name": "pod", "labels": pods["labels"], "annotations": pods["annotations"]}},
         TrimmedPod,
@@ -379,8 +373,6 @@ def _without_preemption(event: Payload) -> Payload:
 def _is_queue_gate(state: State, gate: str) -> bool:
     if state.observed is None and not state.read_objects:
         return False  # no queue runs here that would remove it
-    from ganger.interpreting.workloads.gang_systems.registry import ADAPTERS
-
     return any(system.owns_gate(gate) for system in ADAPTERS)
 
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Container, Iterable, Iterator, Mapping
 from itertools import chain, count
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from msgspec import Raw
 
@@ -33,9 +33,7 @@ from ganger.domain.objects import Group
 from ganger.interpreting.admission.claims.volume_claims import default_storage_class_name
 from ganger.trial.trial import Trial
 from ganger.worker.object_views import manifest_in
-
-if TYPE_CHECKING:
-    from ganger.worker.batch import Batch
+lazy from ganger.worker.batch import Batch
 
 
 def count_claims_per_pod(spec: Mapping[str, Any]) -> int:

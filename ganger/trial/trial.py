@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from copy import copy
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from ganger.counterfactuals.goal import StartGoal
 from ganger.counterfactuals.search_budget import DECISIONS_FOR_STOPPED_SEARCH, SearchBudget
@@ -41,11 +41,25 @@ from ganger.trial.setbacks import extend_node_skips_and_pauses, is_termination_o
 from ganger.worker.cluster import Cluster
 from ganger.worker.cluster_copy import ClusterCopy, SubjectIndex, folding_simulated_events
 from ganger.worker.object_views import manifest_in
-
-if TYPE_CHECKING:
-    from ganger.trial.edited_jobs import EditedJob
-    from ganger.worker.batch import Batch
-    from ganger.worker.controllers.controller import Controller
+lazy from ganger.interpreting.workloads.jobs.registry import readers_in
+lazy from ganger.trial.edited_jobs import EditedJob
+lazy from ganger.trial.editing import (
+    apply_edit,
+    events_for_read_only_edit,
+    job_before_edit,
+    key_of_edited_object,
+    read_only_kind_of_edit,
+)
+lazy from ganger.trial.job_removal import collect_garbage, pod_deleted_event
+lazy from ganger.worker.batch import Batch
+lazy from ganger.worker.controllers.claim_release import ClaimRelease
+lazy from ganger.worker.controllers.claims_from_templates import ClaimsFromTemplates
+lazy from ganger.worker.controllers.controller import Controller
+lazy from ganger.worker.controllers.detacher import Detacher
+lazy from ganger.worker.controllers.ephemeral_volumes import EphemeralVolumeController
+lazy from ganger.worker.controllers.manager import ControllerManager
+lazy from ganger.worker.cycle_worker import earliest_time
+lazy from ganger.worker.kubelet import Kubelet
 
 MAX_TRIAL_US = 3_600 * SECOND
 """Longer than any backoff."""
@@ -132,9 +146,6 @@ class Trial:
 
     def _jobs_before(self, edits: Sequence[Edit]) -> dict[tuple[str, str], EditedJob]:
         """Return the jobs that `edits` will change, by kind and key."""
-        from ganger.interpreting.workloads.jobs.registry import readers_in
-        from ganger.trial.editing import job_before_edit, key_of_edited_object, read_only_kind_of_edit
-
         jobs = {}
         readers = readers_in(self.state)
         for edit in edits:
@@ -146,9 +157,6 @@ class Trial:
         return {name: job for name, job in jobs.items() if job is not None}
 
     def _write_objects(self, edits: Sequence[Edit], *, at_once: bool) -> list[Edit]:
-        from ganger.interpreting.workloads.jobs.registry import readers_in
-        from ganger.trial.editing import apply_edit, events_for_read_only_edit, read_only_kind_of_edit
-
         plain: list[Edit] = []
         batch, gone = self.new_batch(), dict[Payload, None]()
         for edit in edits:
@@ -173,25 +181,18 @@ class Trial:
 
     def remove_pods(self, pods: Iterable[Pod]) -> Trial:
         """Delete Pods at once, with their claims. Returns this Trial."""
-        from ganger.trial.job_removal import pod_deleted_event
-
         deletions = list(map(pod_deleted_event, pods))
         self._append_events(deletions)
         self._collect_garbage(deletions)
         return self
 
     def _collect_garbage(self, applied: Sequence[Payload]) -> None:
-        from ganger.trial.job_removal import collect_garbage
-
         batch = self.new_batch()
         collect_garbage(self.state, batch, applied)
         self._append_events(batch.payloads)
 
     def _create_claims(self, applied: Sequence[Payload]) -> None:
         """Give the Pods and PodGroups that `applied` has added the claims of their templates."""
-        from ganger.worker.controllers.claims_from_templates import ClaimsFromTemplates
-        from ganger.worker.controllers.ephemeral_volumes import EphemeralVolumeController
-
         self._run_controllers(ClaimsFromTemplates)
         added = [each for each in applied if isinstance(each, PodAdded) and each.key in self.state.pods]
         if any(self.state.pods[each.key].spec.volumes for each in added):
@@ -205,9 +206,6 @@ class Trial:
             state.nominate(state.writable_pod(key), None)
         state.gpu.holds, state.gpu.vacancies, state.gpu.lost_replicas = {}, {}, {}
         if state.devices.claims or state.volumes.claims:
-            from ganger.worker.controllers.claim_release import ClaimRelease
-            from ganger.worker.controllers.detacher import Detacher
-
             self._run_controllers(ClaimRelease, Detacher)
 
     def with_published_policy(self, scheduler: str) -> Trial:
@@ -217,8 +215,6 @@ class Trial:
         return self.fork().apply_events(events)
 
     def _run_controllers(self, *kinds: type[Controller], about: Sequence[Payload] = ()) -> None:
-        from ganger.worker.controllers.manager import ControllerManager
-
         controllers = ControllerManager(self.state, kinds)
         controllers.enqueue_for_events(
             self.state, [Event(self.state.position, self.now, each) for each in about]
@@ -248,10 +244,6 @@ class Trial:
             return self._run_until_goal(goal, budget)
 
     def _run_until_goal(self, goal: StartGoal, budget: SearchBudget) -> tuple[str, ...] | None:
-        from ganger.worker.controllers.manager import ControllerManager
-        from ganger.worker.cycle_worker import earliest_time
-        from ganger.worker.kubelet import Kubelet
-
         state, end = self._writable_state(), self.now + MAX_TRIAL_US
         self._append_events(new_stuck_events(state, self.now))
         extend_node_skips_and_pauses(state, self.now, end + 1)
@@ -310,8 +302,6 @@ class Trial:
         return is_termination_overdue(state, state.pods[key], self.now)
 
     def new_batch(self) -> Batch:
-        from ganger.worker.batch import Batch
-
         # As in a recorded cluster, an edit of the group of a labelled gang stands for an edit of the labels.
         return Batch(self.state, self.manifest_at, now=self.now, new_uid=self.new_uid, forms_gangs=False)
 

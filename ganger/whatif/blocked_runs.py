@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Container, Iterator, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.kinds import NAMESPACE
@@ -21,10 +21,11 @@ from ganger.why.case.case import NO_JOB, SCHEDULED_KINDS, Case
 from ganger.why.doors.whatif import active_cron_jobs, will_pods_end
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
-
-if TYPE_CHECKING:
-    from ganger.report.rows import JobRow
-    from ganger.why.next_runs.listing import BlockedRun, NextRuns
+lazy from ganger.changes.unrecorded_fields import doubt_of_deleted_account, doubt_of_new_level
+lazy from ganger.interpreting.creation.pod_security import level_in_label
+lazy from ganger.report.projection import ProjectionStopped, build_projection
+lazy from ganger.report.rows import JobRow
+lazy from ganger.why.next_runs.listing import BlockedRun, NextRuns, blocked_cron_runs, blocked_next_runs
 
 _JOBS_NOT_READ: Final = (
     "The next runs of the jobs of the last seven days were not tested, because they were not read in time."
@@ -61,8 +62,6 @@ def runs_blocked_by_change(
     with_change = case_in_fork(forks[1], NO_JOB)
     if all(_is_harmless(each, with_change) for each in outcomes):
         return (), ()
-    from ganger.why.next_runs.listing import blocked_cron_runs
-
     logged = Case(parent, parent.state_at(moment.position), moment.now, NO_JOB)
     without, changed = (replace(case_in_fork(fork, NO_JOB), original=logged) for fork in forks)
     results = [blocked_cron_runs(logged, SearchBudget(None, late), forks=(without, changed))]
@@ -105,9 +104,6 @@ def _is_harmless(outcome: RequestOutcome, changed: Case) -> bool:
 
 
 def _blocked_runs_of_past_jobs(logged: Case, forks: tuple[Case, Case], late: Callable[[], bool]) -> NextRuns:
-    from ganger.report.projection import ProjectionStopped, build_projection
-    from ganger.why.next_runs.listing import NextRuns, blocked_next_runs
-
     try:
         rows = build_projection(logged.cluster, logged.now - WEEK_US, logged.now, late).jobs
     except ProjectionStopped:
@@ -123,9 +119,6 @@ def _render_run(run: BlockedRun) -> BlockedNextRun:
 def _doubts_about_trimmed_pods(
     runs: Sequence[JobRow], outcomes: Sequence[RequestOutcome], without: Case, changed: Case
 ) -> Iterator[str]:
-    from ganger.changes.unrecorded_fields import doubt_of_deleted_account, doubt_of_new_level
-    from ganger.interpreting.creation.pod_security import level_in_label
-
     for outcome in outcomes:
         doubt = None
         if outcome.kind.name == NAMESPACE.name:

@@ -20,6 +20,7 @@ from ganger.whatif.submissions import Submission
 from ganger.whatif.submitted_jobs import DryRun, SubmittedJob
 from ganger.why.case.case import Case
 from ganger.worker.batch import RequestOutcome
+lazy from ganger.why.submitted.remedies import help_for_submitted_job
 
 _MOST_SEARCHES: Final = 5
 """Remedies are searched for only so many submitted jobs."""
@@ -97,8 +98,6 @@ def _with_remedies(
     job: SubmittedJob, case: Case, *, before: State, applied: Mapping[Ref, str], late: Callable[[], bool]
 ) -> SubmittedJob:
     """Return the submitted job with the remedies that would start it."""
-    from ganger.why.submitted.remedies import help_for_submitted_job
-
     ref = Ref.parse(job.subject)
     found = help_for_submitted_job(ref, job.findings, case, before=before, applied=applied, late=late)
     return replace(

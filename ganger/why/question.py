@@ -38,6 +38,8 @@ from ganger.why.outlook.stalled_in_the_way import with_stalled_jobs_in_the_way
 from ganger.why.remedies.proving import RemedyCache, RemedyResults, with_remedies
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
+lazy from ganger.why.checks.scheduling.own_reservation import OwnReservationCheck
+lazy from ganger.why.next_runs.between_runs import with_next_run
 
 type _Budget = SearchBudget | RemedyCache | None
 
@@ -99,8 +101,6 @@ def why_job(
         case = Case(cluster, state, at, ref, level)
         concluded = job_conclusions(case, budget)
         if is_cron_job(case):
-            from ganger.why.next_runs.between_runs import with_next_run
-
             concluded = with_next_run(case, concluded, budget)
         return _build_explanation(cluster, state, at, concluded, sees)
 
@@ -200,8 +200,6 @@ def job_conclusions(case: Case, budget: _Budget) -> Conclusions:
 
 def _without_own_reservations(before: Conclusions) -> Conclusions:
     """Drop what was reserved for a deleted object, or would have been. That has ended with the object."""
-    from ganger.why.checks.scheduling.own_reservation import OwnReservationCheck
-
     findings = tuple(each for each in before.findings if each.code not in OwnReservationCheck.codes)
     clause = before.analysis.reservation_clause
     notes = tuple(

@@ -40,7 +40,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import partial
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from ganger.domain.errors import GangerError, PositionConflict, Unfoldable
 from ganger.domain.events import Event, Payload
@@ -54,10 +54,7 @@ from ganger.store.errors import CommitConflict
 from ganger.store.log import AppendOutcome, EventLog, ExtraWrite
 from ganger.worker.clocks import SystemClock
 from ganger.worker.folded_log import FoldedLog
-
-if TYPE_CHECKING:  # slow to import, and not needed for reading a file
-    from ganger.domain.scheduling.decision import Decision
-
+lazy from ganger.domain.scheduling.decision import Decision
 
 LOCKED_WRITES: Final = 64
 """After another process was faster, this one locks the log before each write, until so many writes in a row

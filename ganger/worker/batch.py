@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 import msgspec
 
@@ -43,10 +43,7 @@ from ganger.worker.object_views import (
     with_time_based_condition,
 )
 from ganger.worker.workload_groups import pod_groups_to_apply, templates_by_generated_group
-
-if TYPE_CHECKING:
-    from ganger.interpreting.admission.configuration.read import ParsedConfiguration
-
+lazy from ganger.interpreting.admission.configuration.read import ParsedConfiguration, read_configuration
 
 NAMESPACE_FINALIZER = "kubernetes"
 """Keeps a deleted Namespace until it is empty."""
@@ -281,8 +278,6 @@ class Batch:
 
     def configure(self, document: Mapping[str, Any]) -> RequestOutcome:
         """Configure the scheduler by a whole KubeSchedulerConfiguration. Raises Invalid, BadRequest."""
-        from ganger.interpreting.admission.configuration.read import read_configuration  # slow, seldom needed
-
         return self.set_configuration(read_configuration(document))
 
     def set_configuration(self, read: ParsedConfiguration) -> RequestOutcome:

@@ -5,15 +5,13 @@ list, from which it is built when it is first needed, and again after a rollback
 """
 
 from collections.abc import Callable, Iterable, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ganger.domain import events as ev
 from ganger.domain.objects import Group, Pod
 from ganger.domain.state.gating import GANG_NAME, gang_label_of, is_in_gang_of_its_label
 from ganger.domain.state.state import State
-
-if TYPE_CHECKING:  # slow to import
-    from ganger.interpreting.observing.gangs.simulated_gangs import SimulatedGangs
+lazy from ganger.interpreting.observing.gangs.simulated_gangs import SimulatedGangs
 
 type _Change = Callable[[SimulatedGangs], Iterable[ev.Payload]]
 
@@ -74,8 +72,6 @@ class BatchGangs:
 
     def _apply(self, change: _Change) -> list[ev.Payload]:
         if self._gangs is None:
-            from ganger.interpreting.observing.gangs.simulated_gangs import SimulatedGangs
-
             self._gangs = SimulatedGangs(self._state, self._manifest_of)
             for earlier in self._changes:
                 list(earlier(self._gangs))  # the batch has these events already

@@ -7,7 +7,7 @@ shows its objects by ObjectViews (`object_views.py`).
 import re
 import uuid
 from collections.abc import Callable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Self
+from typing import Any, Self
 
 from ganger.domain.errors import Forbidden, PositionConflict, Refused, drop_tracebacks
 from ganger.domain.events.envelope import USER
@@ -22,13 +22,11 @@ from ganger.worker.atomic_commit import AdmittedRequest, CannotFold, CommittingL
 from ganger.worker.clocks import Clock
 from ganger.worker.folded_log import open_log
 from ganger.worker.object_views import ObjectViews
-
-if TYPE_CHECKING:  # slow to import, and not needed for reading a file
-    from ganger.store.engine import Store
-    from ganger.store.samples import TimelineSampleCache
-    from ganger.store.snapshots import Snapshots
-    from ganger.worker.batch import Batch, Request, RequestOutcome
-
+lazy from ganger.store.damage import mark_damage_in, remember_damage
+lazy from ganger.store.engine import Store
+lazy from ganger.store.samples import TimelineSampleCache
+lazy from ganger.store.snapshots import Snapshots
+lazy from ganger.worker.batch import Batch, Request, RequestOutcome
 
 CLUSTER_NAME = re.compile(r"[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?")
 CLUSTER_NAME_RULE = "must be a lowercase RFC 1123 subdomain, such as 'team-a'"
@@ -73,8 +71,6 @@ class Cluster(CommittingLog, ObjectViews):
         before that event instead, and `refresh` raises the damage. With `verify`, the whole log is checked
         first, and damage on which the present state does not rest becomes a note.
         """
-        from ganger.store.damage import mark_damage_in, remember_damage
-
         log, snapshots, samples = open_log(store, name)
         cluster = cls(log, snapshots, clock=clock, new_uid=new_uid, samples=samples, is_lazy=True)
         if verify and (mark := mark_damage_in(log)).is_damaged:
@@ -161,8 +157,6 @@ class Cluster(CommittingLog, ObjectViews):
 
     def new_batch(self) -> Batch:
         """An empty batch on the current State."""
-        from ganger.worker.batch import Batch
-
         return Batch(self.state, self.manifest_at, now=self.clock.now(), new_uid=self._new_uid)
 
     def _admit_and_commit[Result](
@@ -224,8 +218,6 @@ class Cluster(CommittingLog, ObjectViews):
         dry_run: bool,
         idempotency_key: str | None = None,
     ) -> Result:
-        from ganger.worker.batch import Request
-
         (result,) = self.execute_requests([Request(admit, dry_run, idempotency_key)], actor=actor)
         if isinstance(result, Exception):
             raise result

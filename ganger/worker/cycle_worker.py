@@ -11,7 +11,7 @@ kubelets and controllers of a simulated one. Begin with `Worker.step` and `Decid
 import math
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
+from typing import Final, NamedTuple, Protocol
 
 from ganger.domain.cycle import decide, next_decision_time
 from ganger.domain.errors import GangerError, PositionConflict
@@ -27,9 +27,7 @@ from ganger.worker import kubelet, podgc
 from ganger.worker.clocks import Clock, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.controllers import manager, namespaces
-
-if TYPE_CHECKING:
-    from ganger.worker.batch import Batch
+lazy from ganger.worker.batch import Batch
 
 Listener = Callable[[State, Sequence[Event]], None]
 
@@ -199,7 +197,7 @@ class _Component(NamedTuple):
 
     actor: str
     next_due: Callable[[], int | None]
-    act: Callable[[Batch], int | None]
+    act: "Callable[[Batch], int | None]"  # noqa: UP037 - or the class would load it
 
 
 class Worker(Decider):

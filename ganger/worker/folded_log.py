@@ -9,7 +9,6 @@ from bisect import bisect_left
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from itertools import islice
-from typing import TYPE_CHECKING
 
 from ganger.domain.errors import CorruptLog, Expired
 from ganger.domain.events import Event
@@ -34,12 +33,9 @@ from ganger.store.skipped_damage import skip_or_raise, skipped_events
 from ganger.worker.clocks import Clock
 from ganger.worker.lending_lock import LendingLock
 from ganger.worker.past_totals import TOTALS_FORMAT, PastTotals, TotalsBetween, sample_while_folding
-
-if TYPE_CHECKING:  # slow to import, and not needed for reading a file
-    from ganger.store.engine import Store
-    from ganger.store.samples import TimelineSampleCache
-    from ganger.store.snapshots import Snapshots
-
+lazy from ganger.store.engine import Store
+lazy from ganger.store.samples import TimelineSampleCache
+lazy from ganger.store.snapshots import Snapshots
 
 SNAPSHOT_EVERY = 1_000
 """Events between two snapshots of a small cluster. Folding them takes some hundredths of a second."""
@@ -426,9 +422,6 @@ class FoldedLog:
 
 def open_log(store: Store, name: str) -> tuple[EventLog, Snapshots, TimelineSampleCache]:
     """Return the log of the cluster `name`, with the snapshots and the samples that are stored beside it."""
-    from ganger.store.samples import TimelineSampleCache
-    from ganger.store.snapshots import Snapshots
-
     log = EventLog(store, name, is_followed=True)
     return (
         log,

@@ -9,7 +9,6 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from itertools import groupby, islice
-from typing import TYPE_CHECKING
 
 from ganger.domain.events import Event, Payload, PodAdded, subjects_of_event
 from ganger.domain.events.envelope import NO_WRITERS, OBSERVER, Draft, Writers, encode_line
@@ -21,9 +20,7 @@ from ganger.store.chain import EMPTY_HEAD, LogHead, StoredEvent
 from ganger.store.log import MAX_POSITION, PAGE, EventLog, ExtraWrite
 from ganger.worker.clocks import Clock
 from ganger.worker.cluster import Cluster
-
-if TYPE_CHECKING:
-    from ganger.store.engine import Store
+lazy from ganger.store.engine import Store
 
 
 class UnwrittenLog(EventLog):

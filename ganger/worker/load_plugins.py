@@ -4,12 +4,13 @@ A package names them in the table `[project.entry-points."ganger.plugins"]` of i
 `NAME = "module:Class"`.
 """
 
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
+lazy from importlib.metadata import entry_points
 
 from ganger.domain.errors import PluginError
-
-if TYPE_CHECKING:
-    from ganger.domain.nodes.plugins.installed import Plugin
+lazy from ganger.domain.nodes.plugins.installed import Plugin
+lazy from ganger.domain.nodes.plugins.plugin import NodeFilter
+lazy from ganger.domain.nodes.plugins.score_plugin import NodeScore
 
 ENTRY_POINT_GROUP: Final = "ganger.plugins"
 
@@ -19,8 +20,6 @@ def load_installed_plugin(name: str) -> Plugin | None:
 
     Raises PluginError if it cannot be loaded or is no plugin, or if two packages have one of the name.
     """
-    from importlib.metadata import entry_points  # slow, and only who has plugins needs it
-
     found = {entry.value: entry for entry in entry_points(group=ENTRY_POINT_GROUP, name=name)}
     if not found:
         return None
@@ -35,9 +34,6 @@ def load_installed_plugin(name: str) -> Plugin | None:
 
 def _instantiate_plugin(plugin: Any, name: str) -> Plugin:
     """Instantiate a plugin class. Raises TypeError unless it is a valid filter or score with this name."""
-    from ganger.domain.nodes.plugins.plugin import NodeFilter
-    from ganger.domain.nodes.plugins.score_plugin import NodeScore
-
     if not (isinstance(plugin, type) and issubclass(plugin, NodeFilter | NodeScore)):
         raise TypeError("it must be a subclass of NodeFilter or NodeScore")
     for field in ("name", "reason") if issubclass(plugin, NodeFilter) else ("name",):

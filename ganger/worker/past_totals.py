@@ -8,7 +8,7 @@ State between them is counted before the second event changes it.
 import threading
 from collections import OrderedDict
 from collections.abc import Iterable, Iterator
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -18,9 +18,7 @@ from ganger.domain.state.state import State
 from ganger.domain.state.totals import Totals, totals_of
 from ganger.store.errors import StoreError
 from ganger.store.rows import Sample
-
-if TYPE_CHECKING:
-    from ganger.store.samples import TimelineSampleCache
+lazy from ganger.store.samples import TimelineSampleCache
 
 SAMPLE_INTERVAL_US: Final = 300 * SECOND
 """The time between two round times. Charts whose points are further apart use multiples of it."""

@@ -9,6 +9,7 @@ from typing import Any
 from ganger.domain.kube.alpha_groups import V1ALPHA1, alpha_version_of, group_from_template
 from ganger.domain.kube.kinds import POD, POD_GROUP, WORKLOAD, Kind
 from ganger.interpreting.admission.claims.other_writers import OtherObjects
+lazy from ganger.interpreting.workloads.jobs.owners import controller_reference
 
 
 def pod_groups_to_apply(
@@ -41,10 +42,6 @@ def _resized_groups_of_joined_jobs(
     metadata = workload["metadata"]
     if world.get(WORKLOAD.name, WORKLOAD.key_of(metadata["namespace"], metadata["name"])) is None:
         return
-    from ganger.interpreting.workloads.jobs.owners import (
-        controller_reference,  # it loads the readers of all jobs
-    )
-
     policies = {
         each["name"]: each["schedulingPolicy"] for each in workload["spec"].get("podGroupTemplates", ())
     }

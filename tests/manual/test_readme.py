@@ -1,6 +1,6 @@
 """The lines of the README run as they are printed, and print what it shows.
 
-`make test-all` also runs them on the lowest Python and the lowest packages that pyproject.toml allows.
+`make test-all` also runs them on the lowest versions that pyproject.toml allows, which pip downloads.
 """
 
 import os
@@ -38,15 +38,12 @@ def venv(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactor
     """A virtual environment with ganger, and with the locked or the lowest versions of its dependencies."""
     if request.param == "locked":
         return Path(sys.prefix)
-    python = sys.executable if sys.version_info[:2] == (3, 11) else shutil.which("python3.11")
-    if python is None:
-        pytest.skip("python3.11 is not installed, and the lowest versions lack wheels for the newest Python")
     folder, clone = tmp_path_factory.mktemp("lowest"), tmp_path_factory.mktemp("build") / "ganger"
     shutil.copytree(REPO, clone, symlinks=True, ignore=shutil.ignore_patterns(".*", "tests", "__pycache__"))
     project = tomllib.loads((REPO / "pyproject.toml").read_text())["project"]
     allowed = [*project["dependencies"], *project["optional-dependencies"]["testing"]]
     lowest = [each.replace(">=", "==") for each in allowed]
-    subprocess.run([python, "-m", "venv", folder], check=True)
+    subprocess.run([sys.executable, "-m", "venv", folder], check=True)
     subprocess.run([folder / "bin/pip", "install", "--quiet", clone, *lowest], check=True)
     return folder
 

@@ -119,14 +119,6 @@ def test_purity_check_detects_impure_imports_and_calls(source: str, expected: li
     assert _impurities(source) == expected
 
 
-def test_no_regular_expression_repeats_a_group_possessively() -> None:
-    """Python 3.11.2, that of Debian 12, matches such a repeat wrongly. `(?>(?:…)*)` means the same."""
-    repeat = re.compile(r"(?<![(\\])\)[*+?]\+")
-    assert [
-        path.name for path in OWN_TEXT_FILES if path.suffix == ".py" and repeat.search(path.read_text())
-    ] == []
-
-
 def test_each_decision_record_has_a_unique_number() -> None:
     numbers = [match[1] for path in DECISIONS if (match := re.match(r"(\d{4})-[a-z0-9-]+\.md$", path.name))]
     assert len(set(numbers)) == len(DECISIONS)

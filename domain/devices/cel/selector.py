@@ -27,6 +27,9 @@ from ganger.domain.devices.cel.values import (
 )
 from ganger.domain.devices.cel.view import DeviceView
 from ganger.domain.interruption import check_for_interrupt
+lazy from ganger.domain.devices.cel.checker import check_types
+lazy from ganger.domain.devices.cel.compiler import compile_tree
+lazy from ganger.domain.devices.cel.parser import parse
 
 _NOUNS = {"attributes": "attribute", "capacity": "capacity"}
 _MAX_BOUND_PARTS = 16
@@ -117,8 +120,6 @@ class CompiledSelector:
     """A compiled CEL device selector. Devices that are equal in the fields it reads share one result."""
 
     def __init__(self, text: str, tree: Expr) -> None:
-        from ganger.domain.devices.cel.compiler import compile_tree
-
         self._text = text
         self._tree = tree
         self._closure = compile_tree(tree)
@@ -206,9 +207,6 @@ class CompiledSelector:
 @bounded_cache(1024, key_bytes=512)
 def compile_selector(text: str) -> CompiledSelector:
     """Parse, check and compile `text`. Raises SelectorCompileError, with the API server's text."""
-    from ganger.domain.devices.cel.checker import check_types
-    from ganger.domain.devices.cel.parser import parse
-
     if len(text.encode(errors="replace")) > MAX_BYTES:
         raise SelectorCompileError(f"may not be more than {MAX_BYTES} bytes")
     tree = parse(text)

@@ -6,13 +6,10 @@ configuration, a decision or an explanation needs it. So this module must stay q
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
 
 from ganger.domain.errors import GangerError, PluginError
-
-if TYPE_CHECKING:
-    from ganger.domain.nodes.plugins.plugin import NodeFilter
-    from ganger.domain.nodes.plugins.score_plugin import NodeScore
+lazy from ganger.domain.nodes.plugins.plugin import NodeFilter
+lazy from ganger.domain.nodes.plugins.score_plugin import NodeScore
 
 type Plugin = NodeFilter | NodeScore
 type Loader = Callable[[str], Plugin | None]

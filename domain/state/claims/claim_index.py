@@ -9,6 +9,7 @@ from ganger.domain.nodes.plugins.claims.claim_cycle import Claimant, ClaimCluste
 from ganger.domain.queue.queue import Lane, QueueGate
 from ganger.domain.volumes.facts import VolumeNeeds
 from ganger.domain.volumes.objects import VolumeObjects
+lazy from ganger.domain.nodes.plugins.registry import enabled_claim_plugins
 
 
 class ClaimIndex:
@@ -48,8 +49,6 @@ class ClaimIndex:
         return sorted(self._pending.get(claim, ()))
 
     def add_pending(self, pod: Claimant, profile: Profile) -> None:
-        from ganger.domain.nodes.plugins.registry import enabled_claim_plugins  # many folds need no plugins
-
         self._named_by[pod.key] = tuple(dict.fromkeys(claims_named_by(pod)))
         for claim in self._named_by[pod.key]:
             self._pending.setdefault(claim, {})[pod.key] = None

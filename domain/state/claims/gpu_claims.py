@@ -23,6 +23,7 @@ from ganger.domain.kube.gpu_names import is_gpu, is_gpu_device_class_name
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import GPU_DEVICES
 from ganger.domain.objects import Pod
+lazy from ganger.domain.devices.picks import cached_selector_result
 
 
 class ClaimedGpus(NamedTuple):
@@ -56,8 +57,6 @@ class GpuClaims:
 
     def count_node_gpus(self, devices: DeviceObjects, node: str) -> int:
         """Count the GPUs in ResourceSlices that are local to `node`, not shared with other nodes."""
-        from ganger.domain.devices.picks import cached_selector_result  # CEL is slow to import
-
         return sum(
             any(
                 all(cached_selector_result(selector, device)[0] is True for selector in each.selectors)

@@ -12,6 +12,8 @@ from ganger.questions.job_objects import Application, JobObjects
 from ganger.questions.manifest_files import Manifests, read_manifests
 from ganger.questions.notes import warn
 from ganger.questions.settings import Settings
+lazy from ganger.cli.source.remote import RemoteObjectReader
+lazy from ganger.questions.open_cluster import open_for_dry_run, open_for_writing
 
 
 @click.command()
@@ -45,8 +47,6 @@ def command(
         raise click.UsageError("no manifests given: use -f PATH, or -f - for standard input")
     manifests = read_manifests((*files, *more), recursive=recursive)
     if server is not None:
-        from ganger.cli.source.remote import RemoteObjectReader
-
         remote = RemoteObjectReader(server, settings.cluster)
         jobs = JobObjects(manifests, remote.list_if_any, namespace)
         application = jobs.to_apply(cache(remote.scheduler_names))
@@ -68,8 +68,6 @@ def _apply_manifests(
     settings: Settings, manifests: Manifests, *, namespace: str | None, dry_run: bool
 ) -> tuple[Application, list[RequestResult]]:
     """Apply the manifests as one batch. Raises CannotDo with the file location of a rejected manifest."""
-    from ganger.questions.open_cluster import open_for_dry_run, open_for_writing
-
     opening = open_for_dry_run(settings) if dry_run else open_for_writing(settings)
     with opening as cluster:
         jobs = JobObjects(

@@ -12,6 +12,7 @@ from ganger.cli.source.flags import hint_command
 from ganger.questions.open_cluster import may_write_caches
 from ganger.questions.settings import Settings
 from ganger.questions.targets import PeriodQuery
+lazy from ganger.cli.text.operations import render_one_operation, render_operations
 
 
 @click.command()
@@ -57,8 +58,6 @@ def command(
     was incomplete. A job that only has to wait does not change the exit code. Neither does a job that ran
     only once, which is listed with "if submitted again".
     """
-    from ganger.cli.text.operations import render_one_operation, render_operations
-
     period = PeriodQuery(since, until)
     writes_caches = server is None and may_write_caches(settings)
     with open_question_backend(settings, server, writable=writes_caches) as questions:

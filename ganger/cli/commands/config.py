@@ -15,6 +15,10 @@ from ganger.questions.manifest_files import Manifests, add_location_to_errors, r
 from ganger.questions.moments import parse_moment_option
 from ganger.questions.notes import warn
 from ganger.questions.settings import Settings
+lazy from ganger.cli.source.backends import open_for_reading
+lazy from ganger.cli.source.client import Client
+lazy from ganger.questions.open_cluster import open_for_dry_run, open_for_writing
+lazy from ganger.tables.object_output import format_json_or_yaml
 
 
 class _ShowByDefault(click.Group):
@@ -42,8 +46,6 @@ def command() -> None:
 @pass_settings
 def show(settings: Settings, output: str | None, at: str | None, server: str | None) -> None:
     """Print the current configuration. `set` accepts the output."""
-    from ganger.tables.object_output import format_json_or_yaml
-
     sys.stdout.write(
         format_json_or_yaml(_current_configuration(settings, at=at, server=server), output or "yaml")
     )
@@ -79,11 +81,7 @@ def set_(settings: Settings, file: str, dry_run: bool, server: str | None) -> No
 
 def _current_configuration(settings: Settings, *, at: str | None, server: str | None) -> dict[str, Any]:
     if server is not None:
-        from ganger.cli.source.client import Client
-
         return Client(server, settings.cluster).config(at=at)
-    from ganger.cli.source.backends import open_for_reading
-
     with open_for_reading(settings) as cluster:
         moment = parse_moment_option(cluster, at)
         state = cluster.state if moment is None else cluster.state_at(moment.position)
@@ -94,8 +92,6 @@ def _configure_in_store(
     settings: Settings, documents: Manifests, *, dry_run: bool
 ) -> tuple[str, Sequence[str]]:
     """Set the configuration; return `configured` or `unchanged`, and warnings. Raises CannotDo."""
-    from ganger.questions.open_cluster import open_for_dry_run, open_for_writing
-
     opening = open_for_dry_run(settings) if dry_run else open_for_writing(settings)
     with opening as cluster, add_location_to_errors(documents):
         outcome = cluster.configure(documents[0], dry_run=dry_run)
@@ -106,8 +102,6 @@ def _configure_remotely(
     server: str, settings: Settings, documents: Manifests, *, dry_run: bool
 ) -> tuple[str, Sequence[str]]:
     """Set a server's configuration; return `configured` or `unchanged`, and warnings. Raises FromServer."""
-    from ganger.cli.source.client import Client
-
     client = Client(server, settings.cluster)
     try:
         before = client.config()

@@ -3,7 +3,6 @@
 from collections.abc import Sequence
 from contextlib import closing, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -12,11 +11,29 @@ from ganger.cli.options import output_option, pass_settings
 from ganger.cli.source.flags import DurationParam, hint_command
 from ganger.questions.notes import print_note, progress_bar
 from ganger.questions.settings import STDIO_PATH, Settings
-
-if TYPE_CHECKING:
-    from ganger.store.files.backup import BackedUpCluster, IntactPart
-    from ganger.store.log import EventLog
-    from ganger.store.schema_revision import StoreVersion
+lazy from ganger.cli.backup_file import open_backup_file
+lazy from ganger.cli.text.store_size import print_store_size
+lazy from ganger.cli.text.tables import print_table
+lazy from ganger.domain.kube.times import rfc3339
+lazy from ganger.exporting.salvage import find_intact_part
+lazy from ganger.questions.archives import display_name_of, rereadable_path
+lazy from ganger.questions.errors import CannotDo
+lazy from ganger.questions.open_cluster import build_caches_or_warn, open_configured_store
+lazy from ganger.store.catalog import stream_names
+lazy from ganger.store.engine import store_version
+lazy from ganger.store.errors import BadBackup, StoreMissing
+lazy from ganger.store.files.backup import (
+    BackedUpCluster,
+    IntactPart,
+    check_backup,
+    require_empty_store,
+    restore_backup,
+    write_backup,
+)
+lazy from ganger.store.log import EventLog
+lazy from ganger.store.retention.sizes import measure_store_size
+lazy from ganger.store.schema_revision import REVISION, StoreVersion
+lazy from ganger.worker.prepare_upgrade import prepare_snapshots
 
 FILE = click.Path(path_type=Path)
 _NEWER_BUT_USABLE = "newer than this ganger, but compatible with it"
@@ -38,11 +55,6 @@ def backup(settings: Settings, file: Path, salvage: bool) -> None:
     replaces an old one only when it is complete, and never replaces the backup of another history. A FILE of
     another kind is kept as FILE~. Only you can read a new FILE.
     """
-    from ganger.cli.backup_file import open_backup_file
-    from ganger.questions.errors import CannotDo
-    from ganger.questions.open_cluster import open_configured_store
-    from ganger.store.files.backup import write_backup
-
     with (
         open_configured_store(settings, create=False) as store,
         open_backup_file(file, store, is_salvage=salvage) as out,
@@ -67,12 +79,6 @@ def restore(settings: Settings, file: Path) -> None:
     The new store may be another kind of database. Nothing is restored if FILE is incomplete, was
     changed, or needs a newer ganger.
     """
-    from ganger.questions.archives import display_name_of, rereadable_path
-    from ganger.questions.errors import CannotDo
-    from ganger.questions.open_cluster import build_caches_or_warn, open_configured_store
-    from ganger.store.errors import BadBackup, StoreMissing
-    from ganger.store.files.backup import check_backup, require_empty_store, restore_backup
-
     with rereadable_path(file, backups=True) as path:
         with path.open("rb") as content:
             with suppress(StoreMissing), open_configured_store(settings, create=False) as store:
@@ -99,10 +105,6 @@ def restore(settings: Settings, file: Path) -> None:
 @pass_settings
 def size(settings: Settings, output: str | None) -> None:
     """Print the disk usage by table, by cluster and by type of event. This reads all rows."""
-    from ganger.cli.text.store_size import print_store_size
-    from ganger.questions.open_cluster import open_configured_store
-    from ganger.store.retention.sizes import measure_store_size
-
     with open_configured_store(settings, create=False) as store:
         found = measure_store_size(store)
     if output == "json":
@@ -118,8 +120,6 @@ def size(settings: Settings, output: str | None) -> None:
 @pass_settings
 def current(settings: Settings, releases: bool) -> int:
     """Print the schema version of the store. Exit code 1: the store or this ganger needs an upgrade."""
-    from ganger.store.engine import store_version
-
     version = store_version(settings.store)
     print(f"{version.revision or 'none'} ({_describe_version(version)})")
     if releases:
@@ -135,11 +135,6 @@ def prepare(settings: Settings) -> None:
     The schema does not change, and the old version does not see these snapshots. `db upgrade` activates them,
     even with --schema-only. A second run reads only the new events.
     """
-    from ganger.questions.open_cluster import open_configured_store
-    from ganger.store.catalog import stream_names
-    from ganger.store.log import EventLog
-    from ganger.worker.prepare_upgrade import prepare_snapshots
-
     with open_configured_store(settings, create=False) as store:
         for name in stream_names(store):
             with progress_bar(f"preparing {name}") as bar:
@@ -163,10 +158,7 @@ def upgrade(settings: Settings, schema_only: bool, timeout: float) -> int:
     The exit code is 1 if a cluster rejects writes because its log is damaged. --schema-only does not check
     that.
     """
-    from ganger.questions.open_cluster import build_caches_or_warn
-    from ganger.store.catalog import stream_names
     from ganger.store.engine import open_store, upgrade_store
-    from ganger.store.log import EventLog
 
     before, now = upgrade_store(settings.store, timeout_s=timeout)
     if before == now:
@@ -186,8 +178,6 @@ def upgrade(settings: Settings, schema_only: bool, timeout: float) -> int:
 
 
 def _describe_version(version: StoreVersion) -> str:
-    from ganger.store.schema_revision import REVISION
-
     if version.unmet_requirement is not None:
         return f"the store {version.unmet_requirement.describe()}: upgrade ganger"
     if version.is_too_new:
@@ -198,8 +188,6 @@ def _describe_version(version: StoreVersion) -> str:
 
 
 def _print_requirements(version: StoreVersion) -> None:
-    from ganger.cli.text.tables import print_table
-
     if not version.requirements:
         print("This store does not yet record the oldest release that may use it.")
         return
@@ -209,9 +197,6 @@ def _print_requirements(version: StoreVersion) -> None:
 
 
 def _salvage_and_print_loss(log: EventLog) -> IntactPart | None:
-    from ganger.domain.kube.times import rfc3339
-    from ganger.exporting.salvage import find_intact_part
-
     part = find_intact_part(log)
     if part is None:
         return None
@@ -241,8 +226,6 @@ def _salvage_and_print_loss(log: EventLog) -> IntactPart | None:
 def _print_log_heads_table(saved: Sequence[BackedUpCluster]) -> None:
     if saved:
         rows = [[name, str(head.position), head.hash.hex()] for name, head in saved]
-        from ganger.cli.text.tables import print_table
-
         print_table(["CLUSTER", "POSITION", "HASH"], rows)
 
 

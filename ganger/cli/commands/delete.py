@@ -18,6 +18,8 @@ from ganger.questions.named_objects import require_objects_exist
 from ganger.questions.notes import print_note, warn
 from ganger.questions.settings import Settings
 from ganger.questions.targets import NamedObject, parse_targets
+lazy from ganger.cli.source.backends import open_for_reading
+lazy from ganger.cli.source.remote import RemoteObjectReader
 
 REMOVAL_CONDITIONS = {
     "PodGroup": "its Pods have finished",
@@ -62,8 +64,6 @@ def command(
         words, files, namespace, recursive=recursive, ignore_not_found=ignore_not_found
     )
     if server is not None:
-        from ganger.cli.source.remote import RemoteObjectReader
-
         remote = RemoteObjectReader(server, settings.cluster)
         changes = remote.delete(
             targets_in(remote.list_if_any),
@@ -128,8 +128,6 @@ def _delete_from_store(
     ignore_not_found: bool,
     dry_run: bool,
 ) -> list[RequestResult]:
-    from ganger.cli.source.backends import open_for_reading
-
     with open_for_reading(settings, writable=not dry_run) as cluster:
         targets = targets_in(lambda kind, place: cluster.list_objects(kind, namespace=place))
         if ignore_not_found:

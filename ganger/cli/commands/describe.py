@@ -20,6 +20,7 @@ from ganger.questions.settings import Settings
 from ganger.questions.targets import NamedObject, NameQuery, is_single_name, parse_named_targets
 from ganger.tables.status_words import pod_group_name
 from ganger.tables.unsafe_characters import replace_unsafe_characters
+lazy from ganger.cli.text.describe import RelatedItems, kubectl_describe_lines
 
 MAX_HISTORY_ENTRIES = 10
 
@@ -35,8 +36,6 @@ def command(
     settings: Settings, words: tuple[str, ...], namespace: str, at: str | None, server: str | None
 ) -> None:
     """Print an object in detail, with its Events and recent history."""
-    from ganger.cli.text.describe import RelatedItems, kubectl_describe_lines
-
     with open_object_backend(settings, server=server, at=at) as objects:
         for number, (kind, place, name) in enumerate(_find_named_objects(objects, words, namespace)):
             shown = objects.get_object(kind, place, name)

@@ -11,6 +11,11 @@ from ganger.interpreting.describing.difference import StateDifference
 from ganger.questions.moments import parse_moment_option
 from ganger.questions.notes import print_note
 from ganger.questions.settings import ObservedCluster, Settings
+lazy from ganger.cli.source.backends import open_for_reading
+lazy from ganger.cli.source.client import Client
+lazy from ganger.cli.text.difference import render_difference
+lazy from ganger.history.diff import diff_cluster_between
+lazy from ganger.questions.observing import open_cluster_for_diff
 
 
 @click.command()
@@ -46,8 +51,6 @@ def command(
     under the same name (!). Pods of one group with the same change share a line, except with `-o wide`. It
     also compares two saved files, or a file and the cluster of --context. Exit code 1: something differs.
     """
-    from ganger.cli.text.difference import render_difference
-
     running = settings.observed if settings.reads_running_cluster else None
     if isinstance(since, Path):
         if options.is_option_given("sources"):
@@ -81,9 +84,6 @@ def _diff_from_saved_file(
         running = ObservedCluster((until,))
     if running is None or isinstance(until, str):
         raise click.UsageError("give what to compare the file with: --to FILE or --context NAME")
-    from ganger.history.diff import diff_cluster_between
-    from ganger.questions.observing import open_cluster_for_diff
-
     with open_cluster_for_diff(ObservedCluster((since,)), running, settings.declarations or ()) as (
         cluster,
         first,
@@ -96,12 +96,7 @@ def _diff_between_moments(
     settings: Settings, since: str, until: str | None, *, server: str | None
 ) -> StateDifference:
     if server is not None:
-        from ganger.cli.source.client import Client
-
         return Client(server, settings.cluster).diff(since, until)
-    from ganger.cli.source.backends import open_for_reading
-    from ganger.history.diff import diff_cluster_between
-
     with open_for_reading(settings) as cluster:
         first = parse_moment_option(cluster, since, "--since/--from")
         assert first is not None

@@ -2,7 +2,6 @@
 
 import sys
 from collections import Counter
-from typing import TYPE_CHECKING
 
 import click
 
@@ -16,9 +15,10 @@ from ganger.questions.settings import Settings
 from ganger.questions.targets import NameQuery
 from ganger.store.skipped_damage import skipping_damage
 from ganger.tables.unsafe_characters import replace_unsafe_characters
-
-if TYPE_CHECKING:
-    from ganger.disagreements.listing import DisagreementList, SchedulerDisagreement
+lazy from ganger.cli.source.backends import open_for_reading
+lazy from ganger.disagreements.listing import DisagreementList, SchedulerDisagreement, find_disagreements
+lazy from ganger.questions.named_objects import Purpose, resolve_name
+lazy from ganger.tables.object_output import format_json_or_yaml
 
 
 @click.command()
@@ -52,10 +52,6 @@ def command(
     ganger's filters reject. `-o yaml` prints the smallest manifests that reproduce each case, as one List for
     `ganger apply`. Exit code 1: there is a disagreement; 2: none was found, but a part of the log is damaged.
     """
-    from ganger.cli.source.backends import open_for_reading
-    from ganger.disagreements.listing import find_disagreements
-    from ganger.questions.named_objects import Purpose, resolve_name
-
     with open_for_reading(settings) as cluster, skipping_damage():
         first, last = (
             parse_moment_option(cluster, since, "--since", may_precede=True),
@@ -101,8 +97,6 @@ def _disagreement_lines(disagreement: SchedulerDisagreement) -> list[str]:
 
 
 def _format_as_yaml_list(disagreement: SchedulerDisagreement) -> str:
-    from ganger.tables.object_output import format_json_or_yaml
-
     comment = "".join(f"# {line}\n" for line in _disagreement_lines(disagreement))
     return comment + format_json_or_yaml(
         {"apiVersion": "v1", "kind": "List", "items": list(disagreement.manifests)}, "yaml"

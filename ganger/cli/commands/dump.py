@@ -11,6 +11,14 @@ from ganger.cli import options
 from ganger.cli.options import pass_settings
 from ganger.questions.notes import print_note
 from ganger.questions.settings import STDIO_PATH, Settings
+lazy from ganger.cli.atomic_write import protect_inputs_and_stores, write_atomically
+lazy from ganger.cli.file_kinds import DUMP
+lazy from ganger.interpreting.workloads.read_scope import summarize_missing_rights
+lazy from ganger.questions.notes import format_kind_counts
+lazy from ganger.sources.api_server.opening import open_live_cluster_source
+lazy from ganger.sources.reading.dump_writer import write_dump
+lazy from ganger.sources.reading.observation_source import ReadTally
+lazy from ganger.store.files.compression import open_archive
 
 
 @click.command()
@@ -51,15 +59,6 @@ def command(
     or command line, and no ConfigMap except the status of Cluster Autoscaler. It does contain names, labels,
     images, conditions and messages, so read it before you share it.
     """
-    from ganger.cli.atomic_write import protect_inputs_and_stores, write_atomically
-    from ganger.cli.file_kinds import DUMP
-    from ganger.interpreting.workloads.read_scope import summarize_missing_rights
-    from ganger.questions.notes import format_kind_counts
-    from ganger.sources.api_server.opening import open_live_cluster_source
-    from ganger.sources.reading.dump_writer import write_dump
-    from ganger.sources.reading.observation_source import ReadTally
-    from ganger.store.files.compression import open_archive
-
     if output is not None and output != STDIO_PATH:
         protect_inputs_and_stores(output)
     tally = ReadTally(declarations=settings.declarations or ())

@@ -12,6 +12,9 @@ from ganger.cli.source.flags import format_kubectl_flags
 from ganger.domain.kube.kinds import Kind
 from ganger.questions.notes import print_note
 from ganger.questions.settings import Settings
+lazy from ganger.interpreting.workloads.needed_kinds import ALWAYS_SERVED_KINDS
+lazy from ganger.sources.api_server.errors import NoKubeconfig, Unreachable
+lazy from ganger.sources.api_server.opening import discover_needed_kinds, resolve_cluster_access
 
 
 @click.command()
@@ -37,10 +40,6 @@ def command(settings: Settings, context: str | None, kubeconfig: Path | None) ->
 
 def _kinds_to_dump(context: str | None, kubeconfig: Path | None, settings: Settings) -> Sequence[Kind]:
     """Return the needed kinds that the cluster serves; if it cannot be reached, those all clusters serve."""
-    from ganger.interpreting.workloads.needed_kinds import ALWAYS_SERVED_KINDS
-    from ganger.sources.api_server.errors import NoKubeconfig, Unreachable
-    from ganger.sources.api_server.opening import discover_needed_kinds, resolve_cluster_access
-
     try:
         return discover_needed_kinds(
             resolve_cluster_access(context, kubeconfig, overrides=settings.overrides),

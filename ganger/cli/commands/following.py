@@ -4,7 +4,6 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager, closing, nullcontext
 from dataclasses import fields
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -16,12 +15,24 @@ from ganger.cli.stop_signals import Shutdown
 from ganger.questions.notes import print_logs_as_notes, print_note
 from ganger.questions.settings import Settings
 from ganger.sources.api_server.overrides import NO_OVERRIDES
-
-if TYPE_CHECKING:
-    from ganger.cli.recording import RecorderOrScheduler
-    from ganger.domain.events import Keep
-    from ganger.sources.api_server.client import ApiClient
-    from ganger.worker.cluster import Cluster
+lazy from ganger.cli.recording import (
+    RecorderOrScheduler,
+    begin_when_store_has_room,
+    prepare_http_server,
+    run_recorder_thread,
+    serve_metrics,
+    serve_until_shutdown,
+)
+lazy from ganger.domain.events import Keep
+lazy from ganger.exporting.retention import prune_in_background
+lazy from ganger.questions.open_cluster import open_for_writing
+lazy from ganger.report.caches import fill_caches_in_background
+lazy from ganger.sources.api_server.client import ApiClient
+lazy from ganger.sources.api_server.link import ServerLink
+lazy from ganger.sources.api_server.opening import resolve_cluster_access
+lazy from ganger.store.space import watch_space
+lazy from ganger.worker.cluster import Cluster
+lazy from ganger.worker.heap import use_one_malloc_arena
 
 KEEP_ALL_WARNING = (
     "--keep all: whole manifests are recorded, with the env, args and annotations of Pods. Secrets in them "
@@ -120,21 +131,6 @@ def run_recorder_until_signal(
         if metrics_port is None and options.is_option_given(f"metrics_{option}"):
             raise click.UsageError(f"--metrics-{option} needs --metrics-port")
     with Shutdown() as ending, print_logs_as_notes("ganger.recorder"), print_logs_as_notes("ganger.caches"):
-        from ganger.cli.recording import (
-            begin_when_store_has_room,
-            prepare_http_server,
-            run_recorder_thread,
-            serve_metrics,
-            serve_until_shutdown,
-        )
-        from ganger.exporting.retention import prune_in_background
-        from ganger.questions.open_cluster import open_for_writing
-        from ganger.report.caches import fill_caches_in_background
-        from ganger.sources.api_server.client import ApiClient
-        from ganger.sources.api_server.link import ServerLink
-        from ganger.sources.api_server.opening import resolve_cluster_access
-        from ganger.store.space import watch_space
-        from ganger.worker.heap import use_one_malloc_arena
 
         def connect() -> ApiClient:
             access = resolve_cluster_access(context, kubeconfig, overrides=settings.overrides)

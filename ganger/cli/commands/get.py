@@ -20,6 +20,8 @@ from ganger.questions.settings import Settings
 from ganger.questions.targets import NamedObject, NameQuery, is_single_name, parse_targets, split_name
 from ganger.tables.printer_columns import Header
 from ganger.tables.unsafe_characters import escape_to_one_line
+lazy from ganger.cli.text.tables import print_table
+lazy from ganger.tables.object_output import format_json_or_yaml
 
 Tables = dict[tuple[Kind, tuple[Header, ...]], list[tuple[ApiObject, list[str]]]]
 """Objects and their cells, by kind and the headers of the table."""
@@ -150,8 +152,6 @@ def _is_single_named_object(targets: Sequence[NamedObject]) -> bool:
 
 
 def _print_manifests(manifests: Sequence[ApiObject], output: str, *, one: bool) -> None:
-    from ganger.tables.object_output import format_json_or_yaml
-
     body = manifests[0] if one else {"apiVersion": "v1", "kind": "List", "items": list(manifests)}
     sys.stdout.write(format_json_or_yaml(body, output))
 
@@ -195,8 +195,6 @@ def _print_table_fitted_to_screen(table: Sequence[Sequence[str]], *, wide: bool)
     if not wants_colour(sys.stdout) and (screen.is_pipe or max(map(len, lines)) <= screen.width):
         print("\n".join(lines))  # the same lines, without the time to import rich
         return
-    from ganger.cli.text.tables import print_table
-
     headers, *rows = table
     sides = "".join("~" if each == "MESSAGE" else "<" for each in headers)
     spare = () if wide else [each for each in reversed(headers) if each not in _ESSENTIAL_COLUMNS]

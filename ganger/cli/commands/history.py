@@ -1,7 +1,6 @@
 """`ganger history`."""
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
 
 import click
 import msgspec
@@ -18,9 +17,8 @@ from ganger.questions.notes import print_note
 from ganger.questions.settings import Settings
 from ganger.questions.targets import NameQuery
 from ganger.tables.unsafe_characters import escape_unsafe_characters
-
-if TYPE_CHECKING:
-    from ganger.audit.story.items import StoryPage
+lazy from ganger.audit.story.items import StoryPage
+lazy from ganger.cli.text.history import render_history, render_story
 
 
 @click.command()
@@ -83,8 +81,6 @@ def command(
 
 
 def _print_story(job: Ref, page: StoryPage, output: str | None) -> None:
-    from ganger.cli.text.history import render_story
-
     if output == "json":
         print_json(page)
         return
@@ -94,8 +90,6 @@ def _print_story(job: Ref, page: StoryPage, output: str | None) -> None:
 
 
 def _print_entries(page: EntryPage, output: str | None) -> None:
-    from ganger.cli.text.history import render_history
-
     if output == "json":
         _print_entries_as_json(page.items)
     else:

@@ -5,7 +5,7 @@ from contextlib import ExitStack, nullcontext
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
+lazy from tempfile import TemporaryDirectory, TemporaryFile
 
 import click
 
@@ -28,10 +28,41 @@ from ganger.questions.open_cluster import create_cluster_atomically
 from ganger.questions.settings import STDIO_PATH, Settings
 from ganger.questions.targets import PeriodQuery
 from ganger.store.chain import LogHead
-
-if TYPE_CHECKING:
-    from ganger.cli.redaction_key import Codebook
-    from ganger.worker.cluster import Cluster
+lazy from ganger.cli.redaction_key import Codebook
+lazy from ganger.cli.source.backends import open_for_reading
+lazy from ganger.cli.source.client import Client
+lazy from ganger.cli.source.remote_export import (
+    download_export,
+    fetch_export_position_range,
+    fetch_hash_at,
+    stream_export_lines,
+)
+lazy from ganger.cli.verification import print_verification, verify_file, verify_store
+lazy from ganger.domain.kube.times import rfc3339
+lazy from ganger.domain.kube.wording import count_noun
+lazy from ganger.exporting import retention
+lazy from ganger.exporting.log_window import (
+    align_range_to_batches,
+    build_start_with_older_events,
+    older_event_positions_needed,
+)
+lazy from ganger.exporting.redact import redact_log
+lazy from ganger.exporting.window_edges import window_edge_warnings
+lazy from ganger.history.times.written_times import AGE
+lazy from ganger.questions.archives import display_name_of
+lazy from ganger.questions.observing import has_source_with_history, missing_data_notes, print_read_summary
+lazy from ganger.questions.open_cluster import check_cluster_name, open_configured_store, open_log
+lazy from ganger.replay.sources import ArchivedLog
+lazy from ganger.sources.reading.files import open_file_source
+lazy from ganger.sources.reading.observation_source import ReadTally
+lazy from ganger.sources.reading.write_observations import write_sources_to_log
+lazy from ganger.store.databases.reserve import release_reserve
+lazy from ganger.store.files.archive import export_log, may_be_archive
+lazy from ganger.store.files.compression import first_line_of
+lazy from ganger.store.files.importing import import_log
+lazy from ganger.store.verify import verify_log_start
+lazy from ganger.worker.clocks import VirtualClock
+lazy from ganger.worker.cluster import Cluster
 
 FILE = click.Path(path_type=Path)
 
@@ -50,11 +81,7 @@ def command() -> None:
 @pass_settings
 def head(settings: Settings) -> None:
     """Print the position and hash of the newest event, of the store or of the exported log LOG."""
-    from ganger.questions.open_cluster import open_log
-
     if settings.file is not None:
-        from ganger.replay.sources import ArchivedLog  # slow to import
-
         with rereadable_path(settings.file) as path:
             newest = ArchivedLog(path).head()
     else:
@@ -75,8 +102,6 @@ def verify(settings: Settings, output: str | None) -> int:
 
     The exit code is 1 if the log is damaged, and ganger prints the position of the damage.
     """
-    from ganger.cli.verification import print_verification, verify_file, verify_store
-
     found = verify_store(settings) if settings.file is None else verify_file(settings.file)
     if output == "json":
         print_json(found)
@@ -126,8 +151,6 @@ def export(
         elif since is None and until is None and codebook is None and settings.file is None:
             written = _export_whole_log(settings, file)
         else:
-            from ganger.cli.source.backends import open_for_reading
-
             with open_for_reading(settings) as cluster:
                 written = _export_range(cluster, file, *_parse_export_range(cluster, since, until), codebook)
     if file not in (None, STDIO_PATH):
@@ -146,10 +169,6 @@ def import_(settings: Settings, files: Sequence[Path]) -> None:
     an export of kube-scheduler-simulator. ganger explains such a cluster, but does not schedule or change it.
     After an error, nothing is imported.
     """
-    from ganger.questions.open_cluster import check_cluster_name
-    from ganger.store.files.archive import may_be_archive
-    from ganger.store.files.compression import first_line_of
-
     check_cluster_name(settings.cluster)
     with ExitStack() as opened:
         paths = {file: opened.enter_context(rereadable_path(file, folders=True)) for file in files}
@@ -177,14 +196,7 @@ def prune(settings: Settings, before: str, dry_run: bool) -> None:
     manifests and last decisions. Positions and the hash of the newest event do not change. Servers and
     recorders may keep running.
     """
-    from ganger.domain.kube.times import rfc3339
-    from ganger.domain.kube.wording import count_noun
-    from ganger.exporting import retention
-    from ganger.history.times.written_times import AGE
-    from ganger.questions.open_cluster import open_log
-    from ganger.store.databases.reserve import release_reserve
     from ganger.worker.clocks import SystemClock, now_ignoring_forward_jumps
-    from ganger.worker.cluster import Cluster
 
     # `yesterday` counts from today, also if a wrong clock has dated the log later.
     before = resolve_local_time_by_clock(partial(datetime.now, UTC), before, "--before")
@@ -222,13 +234,6 @@ def _import_observed_cluster(settings: Settings, paths: Mapping[Path, Path]) -> 
 
     `paths` maps each file name that the user gave to a path where its content can be read.
     """
-    from ganger.questions.archives import display_name_of
-    from ganger.questions.observing import has_source_with_history, missing_data_notes, print_read_summary
-    from ganger.sources.reading.files import open_file_source
-    from ganger.sources.reading.observation_source import ReadTally
-    from ganger.sources.reading.write_observations import write_sources_to_log
-    from ganger.worker.clocks import VirtualClock
-
     require_empty_cluster_log(settings)
     tally, clock = ReadTally(declarations=settings.declarations or ()), VirtualClock(0)
     with ExitStack() as opened_files, create_cluster_atomically(settings, clock) as cluster:
@@ -245,10 +250,6 @@ def _import_observed_cluster(settings: Settings, paths: Mapping[Path, Path]) -> 
 
 
 def _export_whole_log(settings: Settings, file: Path | None) -> LogHead:
-    from ganger.questions.open_cluster import open_log
-    from ganger.store.files.archive import export_log
-    from ganger.store.verify import verify_log_start
-
     with (
         open_log(settings) as live,
         live.consistent_view() as log,
@@ -262,9 +263,6 @@ def _export_whole_log(settings: Settings, file: Path | None) -> LogHead:
 
 def _parse_export_range(cluster: Cluster, since: str | None, until: str | None) -> tuple[int, int | None]:
     """Return the log positions (exclusive start, inclusive end or None), aligned to whole batches."""
-    from ganger.exporting.log_window import align_range_to_batches
-    from ganger.exporting.window_edges import window_edge_warnings
-
     since = resolve_local_time(cluster, since, "--since")
     until = resolve_local_time(cluster, until, "--until")
     since_when = parse_moment_option(cluster, since, "--since", may_precede=True)
@@ -283,12 +281,6 @@ def _export_range(
     cluster: Cluster, file: Path | None, begin: int, end: int | None, codebook: Codebook | None
 ) -> LogHead:
     """Export a range of log positions, redacted if there is a `codebook`; return the export's head."""
-    from tempfile import TemporaryFile
-
-    from ganger.exporting.log_window import build_start_with_older_events, older_event_positions_needed
-    from ganger.exporting.redact import redact_log
-    from ganger.store.files.archive import export_log
-
     if codebook is not None:
         protect_log_of_other_history(file, cluster.log)
     with (
@@ -325,19 +317,6 @@ def _export_from_server(
 
     Redaction reads the whole log several times, so it first copies the log to a temporary store.
     """
-    from tempfile import TemporaryDirectory
-
-    from ganger.cli.source.backends import open_for_reading
-    from ganger.cli.source.client import Client
-    from ganger.cli.source.remote_export import (
-        download_export,
-        fetch_export_position_range,
-        fetch_hash_at,
-        stream_export_lines,
-    )
-    from ganger.questions.open_cluster import open_configured_store
-    from ganger.store.files.importing import import_log
-
     client = Client(url, name)
     if codebook is None:
         log = ExportedLog(
@@ -360,8 +339,6 @@ def _export_from_server(
 
 
 def _load_codebook(path: Path | None) -> Codebook:
-    from ganger.cli.redaction_key import Codebook
-
     return Codebook.empty(path) if path is None else Codebook.read(path)
 
 

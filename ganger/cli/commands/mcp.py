@@ -5,7 +5,6 @@ from contextlib import closing
 from importlib.util import find_spec
 from pathlib import Path
 from threading import Thread
-from typing import TYPE_CHECKING
 
 import click
 
@@ -15,9 +14,9 @@ from ganger.cli.stop_signals import Shutdown
 from ganger.questions.errors import CannotDo
 from ganger.questions.notes import print_note
 from ganger.questions.settings import STDIO_PATH, Settings
-
-if TYPE_CHECKING:
-    from ganger.cli.agents.source import ServedSource
+lazy from ganger.cli.agents.server import AgentServer
+lazy from ganger.cli.agents.source import ServedSource
+lazy from ganger.cli.agents.tools import Tools
 
 
 @click.command()
@@ -38,8 +37,6 @@ def command(settings: Settings, server: str | None, namespace: str) -> None:
         )
     if settings.observed is not None and any(map(_is_standard_input, settings.observed.files)):
         raise click.UsageError("standard input is for the client: give -f a file")
-    from ganger.cli.agents.source import ServedSource
-
     with closing(ServedSource(settings, server)) as source, Shutdown() as ending:
         for each in source.notes:
             print_note(each)
@@ -51,9 +48,6 @@ def command(settings: Settings, server: str | None, namespace: str) -> None:
 def _serve_mcp(source: ServedSource, namespace: str, ending: Shutdown) -> None:
     """Run the MCP server. It needs a daemon thread: the SDK cannot be stopped while it waits for input."""
     try:
-        from ganger.cli.agents.server import AgentServer
-        from ganger.cli.agents.tools import Tools
-
         AgentServer(Tools(source, namespace)).serve()
     except Exception as error:  # noqa: BLE001 — raised in the main thread
         ending.request(error)

@@ -7,7 +7,6 @@ from dataclasses import replace
 from fractions import Fraction
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -23,12 +22,35 @@ from ganger.questions.errors import CannotDo
 from ganger.questions.moments import parse_moment_option
 from ganger.questions.notes import print_note, progress_bar
 from ganger.questions.settings import STDIO_PATH, ObservedCluster, Settings
-
-if TYPE_CHECKING:
-    from ganger.domain.events import SchedulerConfigured
-    from ganger.plan.goal import WaitGoal
-    from ganger.plan.load import Load
-    from ganger.plan.plan import CapacityPlan, RunName, UnchangedCluster
+lazy from ganger.api.pages.plan_chart import render_plan_chart
+lazy from ganger.cli.atomic_write import protect_inputs_and_stores, write_atomically
+lazy from ganger.cli.file_kinds import CHART
+lazy from ganger.cli.source.backends import open_for_reading
+lazy from ganger.cli.text.plan import render_plan
+lazy from ganger.domain.events import SchedulerConfigured
+lazy from ganger.interpreting.workloads.read_scope import (
+    describe_plugins_on_pseudonyms,
+    summarize_missing_rights,
+)
+lazy from ganger.plan.file_load import read_load_from_file
+lazy from ganger.plan.goal import GOAL_FIGURES, WaitGoal
+lazy from ganger.plan.load import Load, drop_jobs_fitting_no_node
+lazy from ganger.plan.memory import limit_process_to_free_memory
+lazy from ganger.plan.node_pool import (
+    default_node_pool,
+    indexes_of_similar_nodes,
+    nodes_column_footnote,
+    pool_has_node_changes,
+    with_generated_nodes,
+)
+lazy from ganger.plan.plan import CapacityPlan, CapacityPlanner, RunName, UnchangedCluster
+lazy from ganger.plan.queues.queue_files import loads_by_queue_set, recorded_queue_set_name
+lazy from ganger.plan.recorded_load import read_load_from_store, scheduler_config_of_store
+lazy from ganger.plan.saved_load import read_load_from_source
+lazy from ganger.questions.observing import open_sources
+lazy from ganger.sources.reading.observation_source import ReadTally
+lazy from ganger.store.errors import StoreMissing
+lazy from ganger.worker.listed_cluster import ListedCluster
 
 
 class FactorParam(click.ParamType[Fraction]):
@@ -46,8 +68,6 @@ class _GoalParam(click.ParamType["WaitGoal"]):
     name = "FIGURE=TIME"
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> WaitGoal:
-        from ganger.plan.goal import GOAL_FIGURES, WaitGoal
-
         figure, _, length = value.partition("=")
         nanos = parse_duration_nanos(length, UNITS_WITH_DAYS)
         if figure not in GOAL_FIGURES or nanos is None or nanos < 0:
@@ -145,17 +165,7 @@ def command(
 
     Exit code 1: under some policy and queues, no number of nodes meets --goal, or the runs cannot tell.
     """
-    from ganger.cli.text.plan import render_plan
     from ganger.plan.executors import dask_executor, process_pool
-    from ganger.plan.load import drop_jobs_fitting_no_node
-    from ganger.plan.memory import limit_process_to_free_memory
-    from ganger.plan.node_pool import (
-        default_node_pool,
-        indexes_of_similar_nodes,
-        nodes_column_footnote,
-        pool_has_node_changes,
-    )
-    from ganger.plan.plan import CapacityPlanner, RunName
 
     settings = _settings_with_kube_context(
         settings, context, kubeconfig, {"--since": since, "--until": until}
@@ -254,18 +264,12 @@ def _reference_setup_if_recorded(
     load: Load, store_config: SchedulerConfigured | None, *, has_own_nodes: bool
 ) -> UnchangedCluster | None:
     """Return the jobs, nodes and policy as recorded, to compare simulated with real waits; else None."""
-    from ganger.plan.plan import UnchangedCluster
-
     if load.is_recorded and has_own_nodes:
         return UnchangedCluster(load, store_config or default_policy_config(KUBE_SCHEDULER))
     return None
 
 
 def _write_chart(plan: CapacityPlan, goal: WaitGoal | None, chart: Path) -> None:
-    from ganger.api.pages.plan_chart import render_plan_chart
-    from ganger.cli.atomic_write import write_atomically
-    from ganger.cli.file_kinds import CHART
-
     with write_atomically(chart, CHART) as part:
         part.write_text(render_plan_chart(plan, goal), encoding="utf-8")
 
@@ -289,9 +293,6 @@ def _prepare_simulation_runs(
     queues or else the first queue set. `nodes` is the baseline's node count, and whether its nodes are as
     recorded.
     """
-    from ganger.plan.plan import RunName
-    from ganger.plan.queues.queue_files import loads_by_queue_set, recorded_queue_set_name
-
     own_queues = recorded_queue_set_name(load)
     loads = loads_by_queue_set(load, queues or (own_queues or "none",), print_note)
     series = [(policy, name) for policy in policies for name in loads]
@@ -306,8 +307,6 @@ def _prepare_simulation_runs(
 
 
 def _check_chart_file(chart: Path, *, inputs: tuple[str, ...]) -> None:
-    from ganger.cli.atomic_write import protect_inputs_and_stores
-
     protect_inputs_and_stores(chart, map(Path, inputs))
     if not chart.parent.is_dir():
         raise CannotDo(f"--chart {chart}: the folder {chart.parent} does not exist")
@@ -328,8 +327,6 @@ def _policy_label(config: SchedulerConfigured) -> str:
 def _add_nodes_if_trace_has_none(
     load: Load, node: dict[str, str] | None, nodes: tuple[int, ...], goal: WaitGoal | None
 ) -> Load:
-    from ganger.plan.node_pool import with_generated_nodes
-
     if load.nodes and node is not None:
         raise CannotDo(
             "--node is for a trace without nodes, but this one lists nodes: vary them with --nodes"
@@ -354,13 +351,6 @@ def _read_jobs_nodes_and_config(
 
     Raises CannotDo if one of `configs` cannot run on the log.
     """
-    from ganger.cli.source.backends import open_for_reading
-    from ganger.interpreting.workloads.read_scope import describe_plugins_on_pseudonyms
-    from ganger.plan.file_load import read_load_from_file
-    from ganger.plan.recorded_load import read_load_from_store, scheduler_config_of_store
-    from ganger.store.errors import StoreMissing
-    from ganger.worker.listed_cluster import ListedCluster
-
     trace = settings.file
     if trace is not None and trace != STDIO_PATH:
         load, notes = read_load_from_file(trace, settings.declarations or ())
@@ -397,11 +387,6 @@ def _read_jobs_nodes_and_config(
 
 
 def _read_live_jobs_and_nodes(observed: ObservedCluster, settings: Settings, opened: ExitStack) -> Load:
-    from ganger.interpreting.workloads.read_scope import summarize_missing_rights
-    from ganger.plan.saved_load import read_load_from_source
-    from ganger.questions.observing import open_sources
-    from ganger.sources.reading.observation_source import ReadTally
-
     (source,) = open_sources(
         observed, (), opened, tally := ReadTally(declarations=settings.declarations or ())
     )

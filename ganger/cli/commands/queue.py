@@ -17,6 +17,7 @@ from ganger.interpreting.describing.queue_listing import QueuedEntity, QueueList
 from ganger.questions.notes import print_note
 from ganger.questions.settings import Settings
 from ganger.text.ages import format_duration
+lazy from ganger.cli.text.tables import print_table
 
 HEADERS = (
     "OBJECT",
@@ -78,8 +79,6 @@ def _print_queue(listing: QueueListing, only: str | None, output: str | None) ->
     if output == "json":
         print_json(listing)
     elif listing.waiters:
-        from ganger.cli.text.tables import print_table
-
         rows = _queue_rows(listing.waiters, parse_rfc3339(listing.time))
         if output == "wide":
             for row, each in zip(rows, listing.waiters, strict=True):

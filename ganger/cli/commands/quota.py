@@ -8,6 +8,7 @@ from ganger.cli.options import pass_settings
 from ganger.cli.source.backends import open_question_backend
 from ganger.questions.notes import print_note
 from ganger.questions.settings import Settings
+lazy from ganger.cli.text.quota import render_quota
 
 
 @click.command()
@@ -36,8 +37,6 @@ def command(
         print_json(quota)
         return
     if quota.queues:
-        from ganger.cli.text.quota import render_quota
-
         print_text(render_quota(quota, all_jobs=queue is not None, screen=current_screen()))
     for sentence in quota.notes:
         print_note(sentence)

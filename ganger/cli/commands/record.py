@@ -1,6 +1,6 @@
 """`ganger record`."""
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -8,12 +8,11 @@ from ganger.cli import options
 from ganger.cli.commands.following import recording_options, run_recorder_until_signal
 from ganger.cli.options import pass_settings
 from ganger.questions.settings import Settings
-
-if TYPE_CHECKING:
-    from ganger.domain.events import Keep
-    from ganger.record.restarting_recorder import RestartingRecorder
-    from ganger.sources.api_server.client import ApiClient
-    from ganger.worker.cluster import Cluster
+lazy from ganger.domain.events import Keep
+lazy from ganger.interpreting.admission.configuration.policy import gpu_resource_name_faults
+lazy from ganger.record.restarting_recorder import RestartingRecorder
+lazy from ganger.sources.api_server.client import ApiClient
+lazy from ganger.worker.cluster import Cluster
 
 
 @click.command()
@@ -38,15 +37,11 @@ def command(
     The recorder only lists and watches. It runs until it is interrupted, and resumes where it stopped when
     you start it again. While it runs, `why`, `history`, `queue` and `whatif` answer from the store.
     """
-    from ganger.interpreting.admission.configuration.policy import gpu_resource_name_faults
-
     names = tuple(sorted(set(gpu_resources) - {""}))
     if faults := list(gpu_resource_name_faults(names, "--gpu-resource")):
         raise click.UsageError("; ".join(map(str, faults)))
 
     def create_recorder(cluster: Cluster, client: ApiClient, keep: Keep) -> RestartingRecorder:
-        from ganger.record.restarting_recorder import RestartingRecorder
-
         return RestartingRecorder(
             cluster,
             client,

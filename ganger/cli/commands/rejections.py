@@ -15,6 +15,7 @@ from ganger.interpreting.findings.finding import Stage
 from ganger.questions.notes import print_note
 from ganger.questions.settings import Settings
 from ganger.questions.targets import NameQuery
+lazy from ganger.cli.text.rejections import rejections_csv, render_rejections
 
 
 @click.command()
@@ -102,8 +103,6 @@ def command(
 def _print_answer(
     answer: RejectionPage | RejectionCounts, wanted: RejectionFilter, output: str | None, *, has_causes: bool
 ) -> None:
-    from ganger.cli.text.rejections import rejections_csv, render_rejections
-
     if output == "json":
         print_json(answer)
     elif output == "csv":

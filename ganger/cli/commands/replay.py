@@ -5,9 +5,9 @@ from collections.abc import Iterator
 from contextlib import ExitStack
 from dataclasses import replace
 from time import monotonic
-from typing import TYPE_CHECKING
 
 import click
+lazy import msgspec
 
 from ganger.cli import options
 from ganger.cli.console import current_screen, is_terminal, print_json, wrap_for_stream
@@ -17,10 +17,18 @@ from ganger.questions.notes import print_note, progress_bar
 from ganger.questions.settings import DEFAULT_NAMESPACE, ObservedCluster, Settings
 from ganger.questions.targets import NameQuery, PeriodQuery
 from ganger.tables.unsafe_characters import escape_to_one_line
-
-if TYPE_CHECKING:
-    from ganger.replay.result import ReplayResult
-    from ganger.replay.steps import Step
+lazy from ganger.cli.source.backends import open_for_reading
+lazy from ganger.cli.text.replay import replay_result_lines
+lazy from ganger.exporting.validate_log import validating_while_reading
+lazy from ganger.questions.archives import rereadable_path
+lazy from ganger.questions.open_cluster import open_log
+lazy from ganger.questions.replaying import start_replay
+lazy from ganger.replay.result import ReplayResult
+lazy from ganger.replay.snapshot_checker import snapshot_store_of
+lazy from ganger.replay.sources import ArchivedLog, StoredLog
+lazy from ganger.replay.steps import Step
+lazy from ganger.tables.step_rows import format_steps
+lazy from ganger.tables.unsafe_characters import escape_unsafe_characters
 
 
 @click.command()
@@ -63,8 +71,6 @@ def command(
     step is a line, and the result goes to standard error. Exit code 0: all decisions are the same; 1: a
     decision differs, and the first difference is printed; 2: no decision of the log could be compared.
     """
-    from ganger.cli.text.replay import replay_result_lines
-
     if namespace is not None and name is None:
         raise click.UsageError("--namespace needs --for")
     has_steps = steps or name is not None or since is not None
@@ -97,12 +103,6 @@ def _replay_with_steps(
     *,
     against_current: bool,
 ) -> ReplayResult:
-    from ganger.cli.source.backends import open_for_reading
-    from ganger.questions.archives import rereadable_path
-    from ganger.questions.replaying import start_replay
-    from ganger.replay.snapshot_checker import snapshot_store_of
-    from ganger.replay.sources import ArchivedLog
-
     with ExitStack() as opened:
         if settings.file is not None:
             file = opened.enter_context(rereadable_path(settings.file))
@@ -118,11 +118,6 @@ def _replay_with_steps(
 
 
 def _print_steps(steps: Iterator[Step], last_position: int, output: str | None) -> None:
-    import msgspec
-
-    from ganger.tables.step_rows import format_steps
-    from ganger.tables.unsafe_characters import escape_unsafe_characters
-
     screen = current_screen()
     lines: Iterator[str]
     if output == "json":
@@ -138,17 +133,11 @@ def _print_steps(steps: Iterator[Step], last_position: int, output: str | None) 
 
 
 def _replay_with_progress(settings: Settings, until: str | None, *, against_current: bool) -> ReplayResult:
-    from ganger.questions.open_cluster import open_log
     from ganger.replay.replay import replay
-    from ganger.replay.snapshot_checker import snapshot_store_of
-    from ganger.replay.sources import ArchivedLog, StoredLog
 
     started = monotonic()
     with progress_bar("replaying") as bar:
         if settings.file is not None:
-            from ganger.exporting.validate_log import validating_while_reading
-            from ganger.questions.archives import rereadable_path
-
             with rereadable_path(settings.file) as file, validating_while_reading(ArchivedLog(file)) as log:
                 end = _resolve_end(replace(settings, observed=ObservedCluster((file,))), until)
                 result = replay(log, bar, against_current=against_current, until=end)
@@ -173,8 +162,6 @@ def _resolve_end(settings: Settings, until: str | None) -> int | None:
     """Return the position of `--until`; None without that option."""
     if until is None:
         return None
-    from ganger.cli.source.backends import open_for_reading
-
     with open_for_reading(settings) as cluster:
         moment = parse_moment_option(cluster, until, "--until")
     return moment and moment.position

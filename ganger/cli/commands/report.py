@@ -21,6 +21,7 @@ from ganger.questions.settings import Settings
 from ganger.questions.targets import PeriodQuery
 from ganger.report.totals import BY_LABEL, GROUPINGS, GroupBy, Report, grouping_error_message
 from ganger.tables.csv_table import report_csv
+lazy from ganger.simulate.traces import describe_trace_format
 
 
 class CommandSuggestingPlan(click.Command):
@@ -43,8 +44,6 @@ class CommandSuggestingPlan(click.Command):
 
 
 def _reject_trace_files(paths: Iterable[Path], context: click.Context) -> None:
-    from ganger.simulate.traces import describe_trace_format  # slow to import
-
     for path in paths:
         if kind := describe_trace_format(path):
             nodes = "" if (path / "nodes.csv").exists() else " --node gpu=8,cpu=96,memory=1Ti --nodes N"

@@ -4,7 +4,6 @@ import shlex
 import signal
 from collections import Counter
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 import click
 
@@ -20,9 +19,8 @@ from ganger.questions.moments import parse_moment_option
 from ganger.questions.notes import format_kind_counts, print_note
 from ganger.questions.settings import Settings
 from ganger.questions.targets import NameQuery, scope_cluster_read_to_target
-
-if TYPE_CHECKING:
-    from ganger.reproduce.reproduce import Reproduction
+lazy from ganger.questions.local_questions import LocalQuestions
+lazy from ganger.reproduce.reproduce import NotReproducible, Reproduction
 
 _EXPORT_FILE = "incident.jsonl.zst"
 
@@ -61,9 +59,6 @@ def command(
     If the job has started or was deleted, ganger reproduces its last rejection, unless you give --at.
     Exit code 2: the job is not waiting and was never rejected, or objects alone cannot reproduce its cause.
     """
-    from ganger.questions.local_questions import LocalQuestions
-    from ganger.reproduce.reproduce import NotReproducible
-
     if server is not None:
         export = hint_command(f"log export {_EXPORT_FILE}")
         raise CannotDo(

@@ -13,6 +13,12 @@ from ganger.questions.errors import CannotDo
 from ganger.questions.notes import print_logs_as_notes, print_note
 from ganger.questions.settings import Settings
 from ganger.tables.unsafe_characters import escape_to_one_line
+lazy from ganger.history.history import require_attempt_payload
+lazy from ganger.interpreting.describing.event_summaries import describe_failure
+lazy from ganger.interpreting.describing.queue_listing import list_queue
+lazy from ganger.questions.open_cluster import open_for_writing
+lazy from ganger.worker.cycle_worker import SERVER_LIMITS, VIRTUAL_TIME_LIMITS, Worker
+lazy from ganger.worker.pool import FATAL_ERRORS, Pool
 
 
 @click.command()
@@ -33,11 +39,7 @@ def command(settings: Settings, until_settled: bool, virtual_time: bool) -> None
 def _run_simulated_scheduler(
     settings: Settings, ending: Shutdown, *, until_settled: bool, virtual_time: bool
 ) -> None:
-    from ganger.interpreting.describing.queue_listing import list_queue
-    from ganger.questions.open_cluster import open_for_writing
     from ganger.worker.clocks import SystemClock, VirtualClock
-    from ganger.worker.cycle_worker import SERVER_LIMITS, VIRTUAL_TIME_LIMITS, Worker
-    from ganger.worker.pool import FATAL_ERRORS, Pool
 
     virtual = VirtualClock(SystemClock().now()) if virtual_time else None
 
@@ -104,8 +106,5 @@ def _print_attempts(events: Sequence[Event], event_at: Callable[[int], Event]) -
 
 
 def _failure_text(attempt: GroupAttempted, event_at: Callable[[int], Event]) -> str:
-    from ganger.history.history import require_attempt_payload
-    from ganger.interpreting.describing.event_summaries import describe_failure
-
     findings = attempt if attempt.same_as is None else require_attempt_payload(event_at(attempt.same_as))
     return describe_failure(findings, attempt.entity)

@@ -1,7 +1,7 @@
 """`ganger schedule`."""
 
 import re
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -11,12 +11,12 @@ from ganger.cli.options import pass_settings
 from ganger.cli.policies import policy_options
 from ganger.questions.errors import CannotDo
 from ganger.questions.settings import Settings
-
-if TYPE_CHECKING:
-    from ganger.domain.events import Keep, SchedulerConfigured
-    from ganger.schedule.scheduler import Replica
-    from ganger.sources.api_server.client import ApiClient
-    from ganger.worker.cluster import Cluster
+lazy from ganger.domain.events import Keep, SchedulerConfigured
+lazy from ganger.record.handover import SchedulerRole
+lazy from ganger.schedule.scheduler import NEW_LOG_POLICY, Replica
+lazy from ganger.sources.api_server.client import ApiClient
+lazy from ganger.why.checks.runner import headline_text_for
+lazy from ganger.worker.cluster import Cluster
 
 _LABEL = r"[a-z0-9]([-a-z0-9]*[a-z0-9])?"
 _MAX_NAME_LENGTH = 253
@@ -75,10 +75,6 @@ def command(
         return name or (observed.schedules[0] if observed and observed.schedules else _DEFAULT_NAME)
 
     def create_replica(cluster: Cluster, client: ApiClient, keep: Keep) -> Replica:
-        from ganger.record.handover import SchedulerRole
-        from ganger.schedule.scheduler import Replica
-        from ganger.why.checks.runner import headline_text_for
-
         role = SchedulerRole(name_in(cluster), preempt_others, single_zone_node_groups)
         return Replica(
             cluster,
@@ -91,8 +87,6 @@ def command(
         )
 
     def describe_activity(cluster: Cluster) -> str:
-        from ganger.schedule.scheduler import NEW_LOG_POLICY
-
         policy_of_log = cluster.state.config.policy if cluster.position else NEW_LOG_POLICY
         policy = policy_of_log if config is None else config.policy
         return f"scheduling as {name_in(cluster)!r} with the policy {policy}, and recording"

@@ -13,6 +13,7 @@ from ganger.cli import options
 from ganger.cli.options import pass_settings
 from ganger.cli.stop_signals import signals_as_interrupt
 from ganger.questions.settings import DEFAULT_CLUSTER, ObservedCluster, Settings, is_store_file
+lazy from ganger.api.server import bind_port_and_load_auth, serve, serve_saved_cluster
 
 _FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
 
@@ -104,8 +105,6 @@ def command(
     only after you change it. To accept no changes, give --read-only, or -f with a file such as an exported
     log. Unless that file is a store, the clock stays at the end of the file.
     """
-    from ganger.api.server import bind_port_and_load_auth, serve
-
     if (context or kubeconfig) and serving.auth != KUBERNETES:
         raise click.UsageError("--context and --kubeconfig are only for --auth kubernetes")
     if sources:
@@ -120,7 +119,6 @@ def command(
 
 def _serve_saved_files(files: tuple[Path, ...], serving: ServerOptions, settings: Settings) -> None:
     """Read `files` into a temporary store, and serve that store until SIGTERM or SIGINT."""
-    from ganger.api.server import bind_port_and_load_auth, serve_saved_cluster
     from ganger.questions.observing import open_saved_or_running_cluster
 
     with (

@@ -4,7 +4,6 @@ import json
 import shlex
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -15,10 +14,15 @@ from ganger.cli.policies import policy_options
 from ganger.questions.errors import CannotDo
 from ganger.questions.notes import print_note, progress_bar
 from ganger.questions.settings import Settings
-
-if TYPE_CHECKING:
-    from ganger.domain.events import SchedulerConfigured
-    from ganger.simulate.traces import Trace
+lazy from ganger.cli.text.simulation import summary_lines
+lazy from ganger.domain.events import SchedulerConfigured
+lazy from ganger.plan.load import load_of_trace
+lazy from ganger.plan.node_pool import default_node_pool, nodes_with_resized_pool, with_generated_nodes
+lazy from ganger.questions.open_cluster import create_cluster_atomically, open_for_writing
+lazy from ganger.simulate.simulate import require_empty_cluster, simulate
+lazy from ganger.simulate.traces import NAMESPACE, Trace, read_trace
+lazy from ganger.simulate.valid_names import with_valid_names
+lazy from ganger.worker.clocks import VirtualClock
 
 
 @click.command()
@@ -54,13 +58,6 @@ def command(
     jobs run in virtual time, by default under the policy kube-scheduler. Afterwards, `queue`, `why`,
     `history` and `replay` show what happened.
     """
-    from ganger.cli.text.simulation import summary_lines
-    from ganger.questions.open_cluster import create_cluster_atomically, open_for_writing
-    from ganger.simulate.simulate import require_empty_cluster, simulate
-    from ganger.simulate.traces import NAMESPACE, read_trace
-    from ganger.simulate.valid_names import with_valid_names
-    from ganger.worker.clocks import VirtualClock
-
     read = read_trace(trace)
     if node is None and not read.nodes:
         raise CannotDo(f"{trace} has no nodes: describe one, as in --node gpu=8,cpu=96,memory=1Ti")
@@ -85,9 +82,6 @@ def command(
 
 def _with_made_nodes(trace: Trace, has: dict[str, str], count: int | None, speedup: int) -> Trace:
     """Give a trace `count` nodes as `plan` makes them; by default enough for its peak demand."""
-    from ganger.plan.load import load_of_trace
-    from ganger.plan.node_pool import default_node_pool, nodes_with_resized_pool, with_generated_nodes
-
     load = with_generated_nodes(load_of_trace(trace).with_speedup(speedup), has, count)
     made = nodes_with_resized_pool(load, default_node_pool(load), count or len(load.nodes))
     return replace(trace, nodes=tuple(json.loads(each.manifest) for each in made))

@@ -4,12 +4,15 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
+lazy from xml.etree import ElementTree
 
 import click
 
 from ganger.questions.errors import CannotDo
 from ganger.questions.notes import progress_bar
 from ganger.simulate.scenarios import Scenario, ScenarioReport, find_scenarios, run_scenario
+lazy from ganger.cli.atomic_write import protect_inputs_and_stores, write_atomically
+lazy from ganger.cli.file_kinds import TEST_REPORT
 
 KeywordMatcher = Callable[[str], bool]
 
@@ -105,8 +108,6 @@ def command(paths: tuple[Path, ...], wanted: KeywordMatcher, verbose: bool, juni
     """
     found = list(find_scenarios(paths))
     if junit is not None:
-        from ganger.cli.atomic_write import protect_inputs_and_stores
-
         protect_inputs_and_stores(junit, (scenario.path for scenario in found))
     scenarios = [scenario for scenario in found if wanted(_searchable_text(scenario))]
     if not scenarios:
@@ -150,11 +151,6 @@ def _searchable_text(scenario: Scenario) -> str:
 
 
 def write_junit_xml(path: Path, reports: Sequence[ScenarioReport]) -> None:
-    from xml.etree import ElementTree
-
-    from ganger.cli.atomic_write import write_atomically
-    from ganger.cli.file_kinds import TEST_REPORT
-
     suite = ElementTree.Element(
         "testsuite",
         name="ganger",

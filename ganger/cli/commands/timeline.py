@@ -17,6 +17,12 @@ from ganger.questions.named_objects import Purpose, resolve_name
 from ganger.questions.settings import ObservedCluster, Settings
 from ganger.questions.targets import NameQuery
 from ganger.store.skipped_damage import skipping_damage
+lazy from ganger.cli.source.backends import open_for_reading
+lazy from ganger.cli.source.client import Client
+lazy from ganger.cli.source.remote_names import resolve_name_on_server
+lazy from ganger.cli.text.timeline import BLOCKS, PLAIN, chart_column_count, render_timeline
+lazy from ganger.questions.named_timeline import build_timeline_of
+lazy from ganger.report.gpu_time_series import add_gpu_counts_to_timeline
 
 
 @click.command()
@@ -60,8 +66,6 @@ def command(
     and `waiting` to its own peak. For a gang or a Pod, the charts begin at its creation, and show its
     scheduling attempts and the jobs that occupied eligible nodes.
     """
-    from ganger.cli.text.timeline import BLOCKS, PLAIN, chart_column_count, render_timeline
-
     settings, start = _split_files_and_start_time(settings, since, server)
     wanted = points or (DEFAULT_POINTS if output == "json" else chart_column_count(current_screen()))
     found = _read_timeline(settings, words, namespace, start, until, points=wanted, gpus=gpus, server=server)
@@ -103,19 +107,12 @@ def _read_timeline(
 ) -> Timeline:
     target = NameQuery(words, namespace, options.is_option_given("namespace"))
     if server is not None:
-        from ganger.cli.source.client import Client
-        from ganger.cli.source.remote_names import resolve_name_on_server
-
         client = Client(server, settings.cluster)
         with explaining_unknown_namespace(client):
             about = None
             if words:
                 about = resolve_name_on_server(client, target, Purpose.OBJECT, until).named.subject
             return client.timeline(since, until, points=points, about=about, gpus=gpus)
-    from ganger.cli.source.backends import open_for_reading
-    from ganger.questions.named_timeline import build_timeline_of
-    from ganger.report.gpu_time_series import add_gpu_counts_to_timeline
-
     with open_for_reading(settings) as cluster, skipping_damage():
         first = parse_moment_option(cluster, since, "--since/--from", may_precede=True)
         last = parse_moment_option(cluster, until, "--until/--to")

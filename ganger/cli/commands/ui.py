@@ -12,7 +12,6 @@ from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from threading import Thread
-from typing import TYPE_CHECKING
 
 import click
 
@@ -23,10 +22,20 @@ from ganger.cli.stop_signals import Shutdown, signals_as_interrupt
 from ganger.questions.errors import CannotDo
 from ganger.questions.notes import print_logs_as_notes, print_note
 from ganger.questions.settings import DEFAULT_CLUSTER, ObservedCluster, Settings
-
-if TYPE_CHECKING:
-    from ganger.interpreting.workloads.jobs.job_kind import JobKind
-    from ganger.record.recorder import Recorder
+lazy from ganger.api.auth.address_token import TOKEN_PARAMETER, single_use_token_of
+lazy from ganger.api.connection_owner import can_find_connection_owners
+lazy from ganger.api.listening import listener_url
+lazy from ganger.api.server import bind_port_and_load_auth, serve, serve_saved_cluster
+lazy from ganger.cli.recording import run_recorder_thread, serve_until_shutdown
+lazy from ganger.interpreting.workloads.jobs.job_kind import JobKind
+lazy from ganger.interpreting.workloads.read_scope import summarize_missing_rights
+lazy from ganger.questions.open_cluster import open_for_writing, open_log
+lazy from ganger.record.recorder import Recorder
+lazy from ganger.sources.api_server.client import ApiClient
+lazy from ganger.sources.api_server.link import ServerLink
+lazy from ganger.sources.api_server.opening import resolve_cluster_access
+lazy from ganger.sources.api_server.watch_rights import probe_watch_rights
+lazy from ganger.store.errors import StoreMissing
 
 
 @click.command()
@@ -54,10 +63,6 @@ def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_brows
         raise click.UsageError("-n is for a running cluster, not for a file or a store")
     if observed is None:
         _require_stored_cluster(settings)
-    from ganger.api.auth.address_token import TOKEN_PARAMETER, single_use_token_of
-    from ganger.api.listening import listener_url
-    from ganger.api.server import bind_port_and_load_auth, serve, serve_saved_cluster
-    from ganger.cli.recording import run_recorder_thread, serve_until_shutdown
     from ganger.questions.observing import open_saved_or_running_cluster
 
     logging.basicConfig(format="%(message)s")  # of the server's log, only warnings
@@ -106,17 +111,12 @@ def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_brows
 
 
 def _can_find_owner_of_browser() -> bool:
-    from ganger.api.connection_owner import can_find_connection_owners
-
     is_wsl = "microsoft" in platform.release().lower()  # there the browser runs on Windows
     return not is_wsl and can_find_connection_owners()
 
 
 def _require_stored_cluster(settings: Settings) -> None:
     """Raise an error before an address is printed, unless the store exists and has the cluster."""
-    from ganger.questions.open_cluster import open_log
-    from ganger.store.errors import StoreMissing
-
     try:
         with open_log(settings):
             return
@@ -134,14 +134,6 @@ def _prepare_live_recorder(
 
     None if the user may not watch the Pods.
     """
-    from ganger.interpreting.workloads.read_scope import summarize_missing_rights
-    from ganger.questions.open_cluster import open_for_writing
-    from ganger.record.recorder import Recorder
-    from ganger.sources.api_server.client import ApiClient
-    from ganger.sources.api_server.link import ServerLink
-    from ganger.sources.api_server.opening import resolve_cluster_access
-    from ganger.sources.api_server.watch_rights import probe_watch_rights
-
     access = resolve_cluster_access(observed.context, observed.kubeconfig, overrides=observed.overrides)
     client = opened.enter_context(closing(ApiClient(ServerLink(access, warn=print_note))))
     if (rights := probe_watch_rights(client, namespaces, access.namespace, declarations)) is None:

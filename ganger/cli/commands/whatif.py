@@ -29,6 +29,7 @@ from ganger.questions.targets import NamedObject, parse_named_targets
 from ganger.whatif.deleted_jobs import parse_kind_to_delete
 from ganger.whatif.overall_result import would_all_jobs_start
 from ganger.whatif.whatif import DEADLINE_S
+lazy from ganger.cli.text.whatif import NO_JOB_MESSAGE, render_whatif
 
 
 def _validate_duration_option(
@@ -129,8 +130,6 @@ def command(
     or before damage in the log, or ganger cannot tell. With --require-start, 0: all submitted jobs would
     start; 1: a job would not start; 2: ganger cannot tell, or found no job.
     """
-    from ganger.cli.text.whatif import NO_JOB_MESSAGE, render_whatif
-
     if save is not None and server is None and settings.observed is not None:
         raise click.UsageError("--save needs a cluster of the store: use `ganger log import` first")
     changes = RequestedChanges(

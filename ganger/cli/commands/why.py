@@ -3,7 +3,6 @@
 import math
 import sys
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 import click
 
@@ -17,9 +16,10 @@ from ganger.questions.notes import print_note
 from ganger.questions.settings import Settings
 from ganger.questions.targets import NameQuery, scope_cluster_read_to_target
 from ganger.why.answer.explanation import LEVELS, Explanation, explanation_at_level
-
-if TYPE_CHECKING:
-    from ganger.why.waiting.overview_items import UnstartedJobs
+lazy from ganger.cli.text.overview import render_unstarted_jobs
+lazy from ganger.cli.text.why import render_why
+lazy from ganger.cli.waiting import WhyPoller, wait_for_start
+lazy from ganger.why.waiting.overview_items import UnstartedJobs
 
 
 def _validate_level_option(context: click.Context, parameter: click.Parameter, level: int) -> int:
@@ -113,7 +113,6 @@ def command(
         )
     if all_namespaces:
         raise click.UsageError("give either a name or -A, not both")
-    from ganger.cli.text.why import render_why
 
     def print_explanation(explanation: Explanation) -> None:
         if output:
@@ -128,8 +127,6 @@ def command(
         settings = replace(settings, observed=observed)
     target = NameQuery(words, namespace, options.is_option_given("namespace"))
     if wait is not None:
-        from ganger.cli.waiting import WhyPoller, wait_for_start
-
         return wait_for_start(WhyPoller(settings, server, target, level, deadline), wait, print_explanation)
     with open_question_backend(settings, server) as questions:
         explanation, is_job = questions.why(target, at=at, level=level, deadline=deadline if level else 0.0)
@@ -152,8 +149,6 @@ def _print_unstarted_jobs(
 
 
 def _print_overview(settings: Settings, jobs: UnstartedJobs, output: str | None) -> None:
-    from ganger.cli.text.overview import render_unstarted_jobs
-
     for sentence in staleness_notes(jobs.not_watched):
         print_note(sentence)
     has_noted_rights = jobs.is_restricted and settings.observed is not None

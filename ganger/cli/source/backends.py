@@ -2,20 +2,17 @@
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
 
 import click
 
 from ganger.cli.source.namespace_hints import explaining_unknown_namespace
 from ganger.questions.settings import Settings
 from ganger.questions.source import open_source
-
-if TYPE_CHECKING:
-    from ganger.cli.source.local import LocalObjectReader
-    from ganger.cli.source.remote import RemoteObjectReader
-    from ganger.cli.source.remote_questions import RemoteQuestions
-    from ganger.questions.local_questions import LocalQuestions
-    from ganger.worker.cluster import Cluster
+lazy from ganger.cli.source.local import LocalObjectReader
+lazy from ganger.cli.source.remote import RemoteObjectReader
+lazy from ganger.cli.source.remote_questions import RemoteQuestions
+lazy from ganger.questions.local_questions import LocalQuestions
+lazy from ganger.worker.cluster import Cluster
 
 type Objects = LocalObjectReader | RemoteObjectReader
 type Questions = LocalQuestions | RemoteQuestions
@@ -30,14 +27,10 @@ def open_object_backend(
     Raises StoreMissing if there is no store, and a usage error if `at` is not a moment.
     """
     if server is not None:
-        from ganger.cli.source.remote import RemoteObjectReader
-
         objects = RemoteObjectReader(server, settings.cluster, at)
         with explaining_unknown_namespace(objects.source):
             yield objects
         return
-    from ganger.cli.source.local import LocalObjectReader
-
     with open_for_reading(settings) as cluster:
         yield LocalObjectReader(cluster, at)
 
@@ -48,14 +41,10 @@ def open_question_backend(
 ) -> Iterator[Questions]:
     """Yield the local or remote backend for questions such as `why`. Raises as `open_for_reading`."""
     if server is not None:
-        from ganger.cli.source.remote_questions import RemoteQuestions
-
         questions = RemoteQuestions(server, settings.cluster)
         with explaining_unknown_namespace(questions.source):
             yield questions
         return
-    from ganger.questions.local_questions import LocalQuestions
-
     with open_for_reading(settings, writable=writable) as cluster:
         yield LocalQuestions(cluster)
 

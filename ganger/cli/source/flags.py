@@ -21,6 +21,7 @@ from ganger.questions.errors import CannotDo, WrongUse
 from ganger.questions.settings import DEFAULT_CLUSTER, DEFAULT_STORE, ObservedCluster, Settings, is_store_file
 from ganger.sources.api_server.overrides import NO_OVERRIDES, Overrides
 from ganger.text.url_masking import mask_secrets
+lazy from ganger.domain.kube.times import parse_duration_nanos
 
 _OPTIONS: Final = {
     name: click.Option([f"--{name}"], metavar=metavar, multiple=True, help=text)
@@ -142,8 +143,6 @@ class DurationParam(click.ParamType[float]):
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> float:
         """Return `value` in seconds."""
-        from ganger.domain.kube.times import parse_duration_nanos
-
         nanos = parse_duration_nanos(f"{value}s" if value.isdecimal() else value)
         if nanos is None or nanos < 0:
             self.fail(f"{value!r} is not a duration, such as 5s or 1m30s", param, ctx)

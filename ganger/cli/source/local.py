@@ -17,6 +17,7 @@ from ganger.tables.printer_columns import CellTable, build_table
 from ganger.tables.status_words import key_of
 from ganger.tables.table_facts import TableFacts, collect_computed_column_values
 from ganger.worker.cluster import Cluster
+lazy from ganger.questions.history_question import HistoryQuestion, read_entry_page
 
 
 class LocalObjectReader:
@@ -68,8 +69,6 @@ class LocalObjectReader:
 
     def newest_entries(self, ref: Ref, limit: int) -> EntryPage:
         """Return the end of an object's history, the newest first."""
-        from ganger.questions.history_question import HistoryQuestion, read_entry_page
-
         until = resolve_local_time(self._cluster, self._at, "--at")
         return read_entry_page(
             self._cluster, ref, HistoryQuestion(until=until, limit=limit, newest_first=True)

@@ -7,7 +7,6 @@ import re
 import sys
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
 
 import click
 
@@ -16,10 +15,9 @@ from ganger.domain.errors import NotFound
 from ganger.domain.kube.wording import HIDDEN, nearest_name
 from ganger.questions.notes import print_note
 from ganger.questions.settings import DEFAULT_NAMESPACE
-
-if TYPE_CHECKING:
-    from ganger.cli.source.client import Client
-    from ganger.worker.cluster import Cluster
+lazy from ganger.cli.source.client import Client
+lazy from ganger.history.lookup.namespaces import current_namespaces, has_had_namespace
+lazy from ganger.worker.cluster import Cluster
 
 
 def print_namespace_hints(
@@ -69,8 +67,6 @@ def _describe_misspelling(namespace: str, meant: str) -> str:
 
 def _find_meant_namespace(source: Cluster | Client, namespace: str, others: Collection[str]) -> str | None:
     """Return the namespace that was likely meant; None if `namespace` is known, or no name is near it."""
-    from ganger.worker.cluster import Cluster
-
     if namespace == DEFAULT_NAMESPACE:
         return None
     if isinstance(source, Cluster):
@@ -84,8 +80,6 @@ def _find_meant_namespace(source: Cluster | Client, namespace: str, others: Coll
 
 def _namespaces_of_cluster(cluster: Cluster, asked: str) -> set[str]:
     """Return the namespaces that the cluster has now, and `asked` if it had that earlier."""
-    from ganger.history.lookup.namespaces import current_namespaces, has_had_namespace
-
     known = current_namespaces(cluster.state)
     if has_had_namespace(cluster, cluster.state, asked):
         known.add(asked)

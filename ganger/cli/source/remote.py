@@ -26,6 +26,7 @@ from ganger.questions.targets import NameQuery
 from ganger.tables.printer_columns import CellTable, Header
 from ganger.tables.status_words import key_of
 from ganger.tables.table_facts import TableFacts, pod_group_row_values, table_needs_cluster_state
+lazy from ganger.interpreting.admission.admit import merge_controller_written_fields
 
 _COMPUTED_CONDITIONS = ("PodScheduled", "PodGroupInitiallyScheduled", "CompositePodGroupInitiallyScheduled")
 """Conditions that ganger writes."""
@@ -143,10 +144,6 @@ class RemoteObjectReader:
         path = kube_api_path(kind, place, name, manifest["apiVersion"])
         before = self._get_if_exists(path) if name else None
         if before is not None and kind in CLAIM_KINDS:
-            from ganger.interpreting.admission.admit import (
-                merge_controller_written_fields,  # slow, seldom needed
-            )
-
             manifest = merge_controller_written_fields(manifest, before)
         after = self._client.request(
             "POST" if before is None else "PUT",

@@ -1,7 +1,6 @@
 """The questions of `LocalQuestions`, asked of a server."""
 
 import math
-from typing import TYPE_CHECKING
 
 from ganger.audit.rejection_items import RejectionCounts, RejectionPage
 from ganger.audit.rejections import Paging, RejectionFilter
@@ -20,9 +19,7 @@ from ganger.report.totals import GroupBy, Report
 from ganger.whatif.answer import WhatIf
 from ganger.whatif.skipped_creators import with_doubts_from_skipped
 from ganger.why.answer.explanation import Explanation
-
-if TYPE_CHECKING:
-    from ganger.questions.requested_changes import WhatIfOptions
+lazy from ganger.questions.requested_changes import WhatIfOptions
 
 
 class RemoteQuestions:

@@ -1,16 +1,12 @@
 """The job that stands for a gang without Pods. A gang that only labels declare exists only with its Pods."""
 
-from typing import TYPE_CHECKING
-
 from ganger.domain.events import PodDeleted, PodGroupDeleted
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP
 from ganger.domain.state.state import State
 from ganger.history.lookup.find import AmbiguousName, format_job_list
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
-
-if TYPE_CHECKING:
-    from ganger.history.lookup.gang_declarations import GangDeclaration
+lazy from ganger.history.lookup.gang_declarations import DeclarationReader, GangDeclaration
 
 
 def may_be_absent(log: EventLog, key: str, until: int | None, *, after_deletion: bool) -> bool:
@@ -30,8 +26,6 @@ def find_declaration(
     """
     if state.observed is None or (namespace is not None and _exists(state, f"{namespace}/{name}")):
         return None
-    from ganger.history.lookup.gang_declarations import DeclarationReader  # it loads the readers of all jobs
-
     reader = DeclarationReader(log, state, name)
     likely = reader.existing_jobs(namespace)
     if namespace is not None:

@@ -7,6 +7,10 @@ from ganger.domain.kube.kinds import Kind, find_kind, not_found_error
 from ganger.domain.kube.phrase import Ref
 from ganger.history.lookup.find import logged_namespaces_of, namesake_hints, with_date_of_cut
 from ganger.store.log import EventLog
+lazy from ganger.interpreting.workloads.jobs.job_kind import JOB_KIND
+lazy from ganger.interpreting.workloads.jobs.registry import READER_OF
+lazy from ganger.interpreting.workloads.read_kinds.published_policy import LEASE
+lazy from ganger.interpreting.workloads.registry import READ_KINDS
 
 
 def find_recorded_kind(text: str) -> Kind | None:
@@ -20,12 +24,6 @@ def find_recorded_kind(text: str) -> Kind | None:
 
 @cache
 def _kinds_other_than_jobs() -> list[Kind]:
-    # These load the readers of all jobs, which the history of a Pod or a node does not need.
-    from ganger.interpreting.workloads.jobs.job_kind import JOB_KIND
-    from ganger.interpreting.workloads.jobs.registry import READER_OF
-    from ganger.interpreting.workloads.read_kinds.published_policy import LEASE
-    from ganger.interpreting.workloads.registry import READ_KINDS
-
     return [each.kind for each in (*READ_KINDS, JOB_KIND, LEASE) if each.name not in READER_OF]
 
 

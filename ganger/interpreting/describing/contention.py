@@ -10,6 +10,7 @@ from ganger.domain.objects import Group, Pod
 from ganger.domain.queue.queue import Entity
 from ganger.domain.state.asks import refused_request_of
 from ganger.domain.state.state import State
+lazy from ganger.interpreting.describing.tried_pods import first_unfit_pod
 
 
 class Contention(NamedTuple):
@@ -143,8 +144,6 @@ def _nodes_that_satisfy_claims(state: State, entity: Entity) -> Iterable[str]:
     """Return the nodes that can provide the first unschedulable Pod's volumes and devices; by default all."""
     if not state.has_claims(list(state.pending_pods_of(entity))):
         return state.nodes.names()
-    from ganger.interpreting.describing.tried_pods import first_unfit_pod  # `queue` starts without the cycle
-
     turn = first_unfit_pod(state, entity, state.at)
     if turn is None or turn.usage.claims is None:
         return state.nodes.names()

@@ -16,6 +16,8 @@ from ganger.domain.state.asks import refused_request_of
 from ganger.domain.state.pre_bind import assumed_pods, find_binding_blocker
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.contention import entity_wait_start_time
+lazy from ganger.domain.scheduling.gpu.reservations import active_reservations
+lazy from ganger.domain.scheduling.policies import policy_of
 
 BINDING = "binding"
 """The queue state of Pods that have their nodes, and wait for their volumes or devices."""
@@ -98,8 +100,6 @@ def queue_sort_key(state: State, now: int) -> Callable[[Entity], tuple[Any, ...]
     """Return the key function that sorts queued Pods and gangs into scheduling order."""
     if state.policy is None:
         return Entity.sort_key
-    from ganger.domain.scheduling.policies import policy_of  # `queue` starts without the cycle
-
     return policy_of(state).queue_order(now)
 
 
@@ -178,8 +178,6 @@ def describe_retry_trigger(state: State, entity: Entity, now: int) -> str:
 
 
 def reserved_nodes_clause(state: State, entity: Entity, now: int) -> str:
-    from ganger.domain.scheduling.gpu.reservations import active_reservations
-
     own = (
         each.nodes for each in active_reservations(state, now) if each.entity == entity.name and each.shares
     )

@@ -45,6 +45,7 @@ from ganger.interpreting.gpus.fractions import (
     parse_gpu_fraction,
     scheduler_allows_fractions,
 )
+lazy from ganger.domain.devices.picks import cached_selector_result
 
 _MODEL_ATTRIBUTES: Final = ("productName", "model")
 _ADDRESS_ATTRIBUTES: Final = ("resource.kubernetes.io/pciBusID", "pciBusID")
@@ -435,6 +436,4 @@ def _convert_requests_to_gpus(
 
 
 def _matches_selectors(selectors: Iterable[str], device: PublishedDevice) -> bool:
-    from ganger.domain.devices.picks import cached_selector_result  # CEL is slow to import
-
     return all(cached_selector_result(selector, device)[0] is True for selector in selectors)

@@ -8,6 +8,8 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.kinds import KINDS, Kind
 from ganger.domain.kube.traits import DEFAULT_TRAITS, OF_JOB, Traits
+lazy from ganger.interpreting.workloads.jobs.registry import READER_OF
+lazy from ganger.interpreting.workloads.registry import READ_KINDS
 
 _STORED_KINDS: Final = {kind.name: kind for kind in KINDS}
 
@@ -27,10 +29,6 @@ def candidate_kinds() -> Mapping[str, Kind]:
 @cache
 def recorded_kinds() -> Mapping[str, Kind]:
     """Return the built-in kinds. A kind with a job's reader need not declare that it belongs to a job."""
-    # These load the readers of all jobs, which the history of a Pod or a node does not need.
-    from ganger.interpreting.workloads.jobs.registry import READER_OF
-    from ganger.interpreting.workloads.registry import READ_KINDS
-
     only_read = {each.name: each.kind for each in READ_KINDS}
     jobs = {name: replace(only_read[name], traits=OF_JOB) for name in READER_OF}
     return _STORED_KINDS | only_read | jobs

@@ -20,6 +20,7 @@ from ganger.interpreting.workloads.read_kinds.field_selection import as_json
 from ganger.interpreting.workloads.skipped_kinds import is_skipped_kind
 from ganger.interpreting.workloads.trimming.declaration import ReadKind
 from ganger.interpreting.workloads.trimming.trimmed_objects import Source
+lazy from ganger.interpreting.workloads.needed_kinds import is_needed_kind
 
 _CONFIDENTIAL: Final = ("Secret", "ConfigMap")
 _KIND: Final = re.compile(r"[A-Z][A-Za-z0-9]*")
@@ -64,10 +65,6 @@ def undeclared_job_kind(group: str, kind: str) -> ReadKind | None:
         or f"{kind}.{group}" == JOB_KIND.name
     ):
         return None
-    from ganger.interpreting.workloads.needed_kinds import (
-        is_needed_kind,  # a simulated cluster loads no adapter
-    )
-
     return None if is_needed_kind(group, kind) else READER_OF[f"{kind}.{group}"].declared
 
 

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from itertools import chain, islice, takewhile
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, BinaryIO, Final, Literal
+from typing import Any, BinaryIO, Final, Literal
 
 import msgspec
 
@@ -33,9 +33,7 @@ from ganger.sources.saved.messages import LOGS_MARKER
 from ganger.sources.saved.reader import SavedFiles, is_folder_or_archive, read_saved_files
 from ganger.store.errors import BadArchive
 from ganger.store.files.compression import MAX_FILE_BYTES, open_archive, read_lines
-
-if TYPE_CHECKING:
-    from ganger.sources.reading.audit_logs import AuditLog
+lazy from ganger.sources.reading.audit_logs import AuditLog, open_audit_log
 
 _SNIFF_LINES: Final = 1000
 """The first lines of a file, in which the format of a stream must show."""
@@ -157,8 +155,6 @@ def _content_if_json_audit_log(saved: SavedFiles) -> bytes | None:
 def _audit_log_source(
     entries: Iterable[bytes], name: str, tally: ReadTally, opened: ExitStack
 ) -> ObservationSource:
-    from ganger.sources.reading.audit_logs import open_audit_log
-
     log = opened.enter_context(
         open_audit_log(entries, name, (each.declared_kind for each in tally.declarations))
     )

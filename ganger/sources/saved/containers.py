@@ -11,6 +11,8 @@ from functools import partial
 from io import SEEK_SET, FileIO
 from pathlib import Path
 from typing import IO, Any, BinaryIO, Final, NamedTuple, cast
+lazy import tarfile
+lazy import zipfile
 
 from ganger.domain.errors import BadRequest
 from ganger.sources.saved.limits import MOST_OF_INDEX, MOST_UNPACKED, ReadBudget
@@ -54,9 +56,6 @@ def visit_archive_files(
     file: BinaryIO, name: str, allowance: ReadBudget, visit: Callable[[Member], None]
 ) -> None:
     """Call `visit` for each regular file in the archive `file`. Raises BadRequest if it is damaged."""
-    import tarfile
-    import zipfile
-
     is_zip = file.read(len(_ZIP[0])) in _ZIP
     file.seek(0)
     try:
@@ -75,8 +74,6 @@ def visit_archive_files(
 
 
 def _zip_members(file: BinaryIO, name: str, allowance: ReadBudget) -> Iterator[Member]:
-    import zipfile
-
     def open_entry(entry: zipfile.ZipInfo) -> IO[bytes]:
         # zipfile decompresses other methods without a limit on memory.
         if entry.flag_bits & 1 or entry.compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED):
@@ -91,8 +88,6 @@ def _zip_members(file: BinaryIO, name: str, allowance: ReadBudget) -> Iterator[M
 
 
 def _tar_members(file: BinaryIO, name: str, allowance: ReadBudget) -> Iterator[Member]:
-    import tarfile
-
     with closing(open_decompressed(file)) as content:
         stream = _ForwardOnlyFile(content, name)
         with tarfile.open(fileobj=cast(IO[bytes], stream), mode="r:") as archive:

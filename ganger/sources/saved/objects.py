@@ -17,6 +17,7 @@ from ganger.sources.saved.limits import MOST_OF_OBJECT, ReadBudget
 from ganger.sources.saved.mapped_text import Text
 from ganger.sources.saved.parts import TextPart
 from ganger.store.errors import TooLarge
+lazy from ganger.interpreting.admission.documents import BadDocument, read_documents
 
 LIST: Final = "List"
 MASK: Final = "***"
@@ -120,8 +121,6 @@ def _api_version_and_kind_of_items(frame: bytes, of_array: dict[str, Any]) -> di
 
 def parse_documents(text: bytes, source: str, part: TextPart) -> list[dict[str, Any]]:
     """Parse the objects in `text`. Raises BadRequest with the line in the file, counted from `part`."""
-    from ganger.interpreting.admission.documents import BadDocument, read_documents  # it loads yaml
-
     try:
         parsable = text.replace(MASK.encode(), _MASK_AS_WORD.encode())
         values = [document.value for document in read_documents(parsable, "")]

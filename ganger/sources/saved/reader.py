@@ -44,6 +44,7 @@ from ganger.sources.saved.objects import SavedObject, objects_in_json
 from ganger.sources.saved.parts import TextPart, split_documents_and_messages
 from ganger.store.errors import BadArchive, TooLarge
 from ganger.store.files.compression import MAX_FILE_BYTES, as_plain_text, open_decompressed
+lazy from ganger.sources.saved.yaml_objects import objects_in_yaml
 
 
 @dataclass
@@ -286,8 +287,6 @@ class _FileCollector:
     ) -> Iterator[SavedObject]:
         if part.is_json:
             return objects_in_json(file.content, part, file.name, self.allowance, implied)
-        from ganger.sources.saved.yaml_objects import objects_in_yaml
-
         return objects_in_yaml(file.content, part, file.name, self.allowance, implied)
 
 

@@ -7,6 +7,7 @@ from itertools import chain, count, islice, pairwise
 from typing import Any, Final
 
 import msgspec
+lazy import ryaml
 
 from ganger.domain.errors import BadRequest
 from ganger.interpreting.admission.documents import read_documents
@@ -196,8 +197,6 @@ def _parse_container_env_yaml(lines: bytes) -> Any:
 
 def _load_with_ryaml_if_safe(text: bytes) -> Any:
     """Parse YAML with ryaml; None if the standard parser might disagree. Raises ValueError if malformed."""
-    import ryaml
-
     return ryaml.loads(text.decode()) if _is_safe_for_ryaml(text) else None
 
 

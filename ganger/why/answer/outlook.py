@@ -30,6 +30,8 @@ from ganger.why.outlook.competing_jobs import job_of_queried_object
 from ganger.why.outlook.later_copies import jobs_required_by_affinity
 from ganger.why.outlook.prospect import Prospect, findings_left_for_job_alone, prospect_of
 from ganger.why.remedies.judging import case_after_other_jobs
+lazy from ganger.why.checks.scheduling.deadlock import NodeDeadlockCheck
+lazy from ganger.why.outlook.endless_in_the_way import endless_jobs_in_the_way
 
 _IF_TOGETHER: Final = "if its Pods need each other, "
 _OUTLASTS_RUNNING_JOBS: Final[Phrase] = ("this will not change when the running jobs finish",)
@@ -109,8 +111,6 @@ def lasting_cause_first(case: Case, findings: Sequence[Finding], prospect: Prosp
         return [replace(main, summary=stuck_ahead, members=()).with_first_clauses(kept), *findings[1:]]
     if findings[0].code == Code.SCHEDULING_HELD_BY_TERMINATING:
         return list(findings)  # those Pods are still on the copy, where their check does not run
-    from ganger.why.outlook.endless_in_the_way import endless_jobs_in_the_way
-
     endless = endless_jobs_in_the_way(case, findings)
     counterpart = prospect.counterpart_in(findings)
     lasting = counterpart or replace(prospect.remains, remedies=(), said=None, agrees=None)
@@ -272,8 +272,6 @@ def _caveat_for_plain_job(case: Case, findings: Sequence[Finding]) -> Iterator[P
     number = job.needed or len(job.bound) + len(job.pending)
     if job.pods_need_each_other is not None or number < 2:
         return
-    from ganger.why.checks.scheduling.deadlock import NodeDeadlockCheck
-
     if deadlock := next(NodeDeadlockCheck().run(case, if_needing_each_other=True), None):
         yield (_IF_TOGETHER, *deadlock.summary)
     elif _never_fits_at_once(case, findings):

@@ -11,6 +11,13 @@ from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import by_count, first_few, format_positions
 from ganger.interpreting.findings.changes import Action, Blame, BlamedHarm, Change, Operation
 from ganger.why.answer.explanation import BlamedChange, WholeOperation
+lazy from ganger.interpreting.describing.change_words import field_name
+lazy from ganger.interpreting.describing.operation_words import (
+    describe_change,
+    describe_operation,
+    unnamed_changes,
+)
+lazy from ganger.interpreting.describing.operations import join_changes
 
 NOT_TESTED_MARK: Final = " (not tested)"
 
@@ -33,8 +40,6 @@ def render_operation(operation: Operation, audience: Audience) -> ShownOperation
     if visible is None:
         hidden = _render_hidden_change(operation.changes[0], audience)
         return ShownOperation(None, None, hidden.summary, (hidden,))
-    from ganger.interpreting.describing.operation_words import describe_operation
-
     summary = audience.render(describe_operation(visible))
     changes = tuple(_render_visible_changes(visible.changes, visible, summary, audience))
     return ShownOperation(visible.changes[0].position, visible.writer, summary, changes)
@@ -70,12 +75,6 @@ def _visible_part(operation: Operation, audience: Audience) -> Operation | None:
 
 def _summary_for_job(operation: Operation, blamed: Sequence[Change], audience: Audience) -> str:
     """Return the words of an operation, and a blamed change if they leave out its field or values."""
-    from ganger.interpreting.describing.operation_words import (
-        describe_change,
-        describe_operation,
-        unnamed_changes,
-    )
-
     words = describe_operation(operation, names_job=False)
     if unnamed := _among(blamed, unnamed_changes(operation)):
         words = (*words, ", and in particular ", *describe_change(unnamed[0]))
@@ -95,9 +94,6 @@ def _replacements_clause(operation: Operation, blamed: Sequence[Change]) -> str:
 def _render_visible_changes(
     changes: Sequence[Change], operation: Operation, summary: str, audience: Audience
 ) -> Iterator[BlamedChange]:
-    from ganger.interpreting.describing.change_words import field_name
-    from ganger.interpreting.describing.operation_words import describe_change
-
     whole = WholeOperation(
         position=operation.changes[0].position,
         since=rfc3339_micro(operation.changes[0].at),
@@ -126,9 +122,6 @@ def _render_visible_changes(
 
 
 def _describe_circumstances(changes: Sequence[Change], audience: Audience) -> Iterator[str]:
-    from ganger.interpreting.describing.operation_words import describe_operation
-    from ganger.interpreting.describing.operations import join_changes
-
     for condition in dict.fromkeys(each for change in changes for each in change.bad_conditions):
         nodes = sorted({change.ref.name for change in changes if condition in change.bad_conditions})
         yield f"{first_few(nodes)} {by_count(len(nodes), 'has', 'have')} the condition {condition}"

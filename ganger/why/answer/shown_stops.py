@@ -18,6 +18,9 @@ from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.case.case import Case
 from ganger.why.case.failed_pods import LONGEST_REPLACEMENT_US
 from ganger.why.checks.forbidden_commands import delegate_if_forbidden
+lazy from ganger.history.stops import life_of_job
+lazy from ganger.why.checks.common.stop_cures import cure_for, find_suspect_node, suspect_node_cure
+lazy from ganger.why.checks.controller.ended import stop_that_failed_job
 
 _CAUSES_BY_CODE: Final[dict[str, tuple[StopCause, ...]]] = {
     Code.STARTUP_CRASHED: FAILURES,
@@ -47,9 +50,6 @@ def conclude_from_stops(case: Case, findings: Sequence[Finding], outlook: Outloo
     known = case.stops
     if not (known.stops or known.undated):
         return StopConclusions(was_interrupted=outlook is not None and was_interrupted(case))
-    from ganger.why.checks.common.stop_cures import cure_for, find_suspect_node, suspect_node_cure
-    from ganger.why.checks.controller.ended import stop_that_failed_job
-
     told = {cause for each in findings for cause in _CAUSES_BY_CODE.get(each.code, ())}
     if fatal := stop_that_failed_job(case):
         told.add(fatal.cause)
@@ -81,8 +81,6 @@ def _has_never_started(case: Case) -> bool:
     """Return True if the source has the job's whole life, and that has no start."""
     if not case.stops.is_complete:
         return False
-    from ganger.history.stops import life_of_job
-
     life, _ = life_of_job(case.cluster, case.state, case.ref)
     return life.started is None
 

@@ -29,6 +29,10 @@ from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import is_workload_admitted
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
 from ganger.why.case.succeeded_group import has_succeeded_earlier
+lazy from ganger.interpreting.observing.gangs.memberships import suffixed_gang_key
+lazy from ganger.interpreting.workloads.gang_systems.missing_quota import parse_missing_quota
+lazy from ganger.interpreting.workloads.gang_systems.registry import ADAPTERS
+lazy from ganger.why.case.room_once_admitted import dry_run_once_admitted
 
 
 def status_of(case: Case, analysis: Analysis, findings: Sequence[Finding]) -> SchedulingStatus:
@@ -166,9 +170,6 @@ def _not_admitted_status(
 
 
 def _not_admitted_cause(case: Case, unit: SchedulingUnit, findings: Sequence[Finding]) -> RootCause | None:
-    from ganger.interpreting.workloads.gang_systems.missing_quota import parse_missing_quota
-    from ganger.why.case.room_once_admitted import dry_run_once_admitted
-
     path = (unit.analysis.group or unit.analysis.object.subject,)
     quota, room = (
         first_finding_with_code(findings, Code.QUEUE_QUOTA_EXCEEDED),
@@ -247,9 +248,6 @@ def _same_name_group_notes(unit: SchedulingUnit) -> Iterator[Phrase]:
     """Yield a note for each other system that has a group with the same name."""
     if unit.state.observed is None or not isinstance(unit.record, Group):
         return
-    from ganger.interpreting.observing.gangs.memberships import suffixed_gang_key
-    from ganger.interpreting.workloads.gang_systems.registry import ADAPTERS
-
     for adapter in ADAPTERS:
         key = suffixed_gang_key(unit.record.key, adapter.system)
         if key in unit.state.groups or key in unit.state.composites:

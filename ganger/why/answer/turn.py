@@ -1,7 +1,7 @@
 """The turn of a job that only has to wait: the jobs ahead, those that overtook it, and the advice to wait."""
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -22,9 +22,9 @@ from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.awaited.ending_jobs import latest_end_of, pod_will_end
 from ganger.why.outlook.competing_jobs import CompetingJobs, competing_jobs_for, scarcest_resource
 from ganger.why.outlook.stalled_in_the_way import jobs_that_never_start
-
-if TYPE_CHECKING:
-    from ganger.why.case.kueue.queued_workload import QueuedWorkload
+lazy from ganger.why.case.kueue.queued_workload import QueuedWorkload
+lazy from ganger.why.case.kueue.quota_ledger import QuotaLedger
+lazy from ganger.why.checks.queue.kueue.remedies import queue_policy_remedy
 
 IS_WAITING: Final = "is waiting"
 
@@ -171,8 +171,6 @@ def _describe_overtakers(case: Case, main: Finding) -> str:
 
 def _count_overtakers_in_kueue(queued: QueuedWorkload) -> tuple[int, bool]:
     """Return their number, and whether there may be more. Only the log has those that were deleted since."""
-    from ganger.why.case.kueue.quota_ledger import QuotaLedger
-
     case = queued.case
     ledger = QuotaLedger(queued, scarcest_resource(queued) or "")
     is_cut_off = False
@@ -195,8 +193,6 @@ def _anti_overtaking_remedy(case: Case, main: Finding) -> Remedy | None:
     if state.observed is not None and {"watch", "audit"}.isdisjoint(state.observed.source.split()):
         return None
     if queued is not None and main.stage is Stage.QUEUE:
-        from ganger.why.checks.queue.kueue.remedies import queue_policy_remedy
-
         if queued.queue is None or queued.queue.queueing_strategy == "StrictFIFO":
             return None
         strict = queue_policy_remedy(queued.queue.name, "queueingStrategy", "StrictFIFO")

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Hashable, Sequence
 from functools import partial
 from itertools import takewhile
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from msgspec import json, structs
 
@@ -30,9 +30,11 @@ from ganger.why.outlook.competing_jobs import (
     job_of_pod_or_entity,
     scheduling_order_key,
 )
-
-if TYPE_CHECKING:
-    from ganger.why.case.kueue.queued_workload import QueuedWorkload
+lazy from ganger.interpreting.quota.cycles import run_until_settled
+lazy from ganger.interpreting.quota.order import queue_sort_key
+lazy from ganger.interpreting.workloads.queues.kueue.reading import kueue_reading
+lazy from ganger.why.case.kueue.queued_workload import QueuedWorkload
+lazy from ganger.why.checks.creation.quota_usage import other_jobs_creating_pods
 
 
 class Place(NamedTuple):
@@ -46,9 +48,6 @@ def place_among_equals(case: Case) -> Place:
     """Return the place of a waiting job. A job without known equals has a line of its own."""
     queued = queued_workload(case)
     if queued is not None and not (queued.has_reservation or queued.admission.stops):
-        from ganger.interpreting.quota.order import queue_sort_key
-        from ganger.interpreting.workloads.queues.kueue.reading import kueue_reading
-
         own = queued.workload
         stored = kueue_reading(case.state).stored.get(own.key)
         priority_class = stored and stored.priority_class
@@ -84,8 +83,6 @@ def case_after_jobs_ahead(present: Case, cause: Finding, undone: Case, budget: S
 
 def _jobs_admitted_before(real: QueuedWorkload, undone: QueuedWorkload) -> list[Ref] | None:
     """Return the jobs that Kueue admits before this job; None if it does not admit this job."""
-    from ganger.interpreting.quota.cycles import run_until_settled
-
     old = real.workload
     own = structs.replace(undone.workload, created_us=old.created_us, requeued_us=old.requeued_us)
     workloads = {**undone.objects.workloads, own.key: own}
@@ -104,8 +101,6 @@ def _jobs_admitted_before(real: QueuedWorkload, undone: QueuedWorkload) -> list[
 
 def _waiting_in_same_class(real: QueuedWorkload) -> list[str]:
     """Return the Workloads that would have got the job's other priority, too."""
-    from ganger.interpreting.workloads.queues.kueue.reading import kueue_reading
-
     stored = kueue_reading(real.case.state).stored
     if (own := stored.get(real.workload.key)) is None:
         return []
@@ -120,8 +115,6 @@ def _jobs_ahead_for_quota(present: Case, cause: Finding) -> Sequence[Ref]:
         return () if competing is None else competing.ahead
     if cause.code != Code.CREATION_QUOTA_EXCEEDED:
         return ()
-    from ganger.why.checks.creation.quota_usage import other_jobs_creating_pods
-
     jobs = [*present.cached(other_jobs_creating_pods), present.ref]
     jobs.sort(key=lambda job: (_creation_time(present.for_other_job(job)), job))
     return jobs[: jobs.index(present.ref)]

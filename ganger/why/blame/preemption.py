@@ -20,6 +20,8 @@ from ganger.interpreting.workloads.lives.pod_life import LOG_DELAY_US
 from ganger.why.blame.operations import changes_made_since
 from ganger.why.blame.stopping_changes import was_in_effect
 from ganger.why.case.case import NO_JOB, Case
+lazy from ganger.why.blame.preemption_trial import search_before
+lazy from ganger.why.blame.undo_search import with_operations
 
 
 def blame_for_last_preemption(case: Case, stop: Stop, budget: SearchBudget) -> Blame:
@@ -38,8 +40,6 @@ def blame_for_last_preemption(case: Case, stop: Stop, budget: SearchBudget) -> B
 
 def repeat_preemption(case: Case, stop: Stop, budget: SearchBudget) -> Blame:
     """Return the changes without which the job would have been spared. Raises BudgetExhausted."""
-    from ganger.why.blame.preemption_trial import search_before
-
     return search_before(case, stop, _start_before(stop), partial(_is_suspect, stop), budget)
 
 
@@ -65,8 +65,6 @@ def blame_for_preemption(
         return Blame()
     if not blame.changes:
         return blame
-    from ganger.why.blame.undo_search import with_operations
-
     blame = structs.replace(blame, harm=BlamedHarm.PREEMPTED)
     return with_operations(replace(case, ref=NO_JOB), blame, case)
 

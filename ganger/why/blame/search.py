@@ -14,6 +14,10 @@ from ganger.why.case.case import Case
 from ganger.why.case.kueue.retries import case_at_next_try
 from ganger.why.checks.runner import findings_of
 from ganger.why.outlook.prospect import prospect_of
+lazy from ganger.why.blame.preemption import blame_for_last_preemption
+lazy from ganger.why.blame.stuck_job import blame_for_stuck_job
+lazy from ganger.why.blame.untested import untested_blame
+lazy from ganger.why.blame.waiting_job import blame_for_wait
 
 CUT_SHORT: Final = "the search ended before all changes were tested"
 
@@ -42,8 +46,6 @@ def _with_untested_changes(
     stages = {each.stage for each in findings if each.is_blocking}
     if stages <= {Stage.SCHEDULING} or is_dump(case.cluster, case.state):
         return tried
-    from ganger.why.blame.untested import untested_blame
-
     untested = untested_blame(case, findings, budget)
     return replace(untested, limits=(*tried.limits, *untested.limits))
 
@@ -57,8 +59,6 @@ def _with_cause_of_preemption(
         return tried
     if findings and prospect_of(case, findings).outlook is Outlook.STUCK:
         return tried
-    from ganger.why.blame.preemption import blame_for_last_preemption
-
     blame = blame_for_last_preemption(case, stops[-1], budget)
     return blame if blame.changes or blame.limits else tried
 
@@ -74,11 +74,7 @@ def _blame_for_not_starting(
         return Blame()
     outlook = prospect_of(tried, findings).outlook
     if outlook is Outlook.STUCK:
-        from ganger.why.blame.stuck_job import blame_for_stuck_job
-
         return blame_for_stuck_job(case, findings, budget, logged_in)
     if outlook is Outlook.WAITING and has_past and logged_in is None:
-        from ganger.why.blame.waiting_job import blame_for_wait
-
         return blame_for_wait(case, findings, budget)
     return Blame()

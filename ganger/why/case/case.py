@@ -29,6 +29,8 @@ from ganger.trial.trial import Trial
 from ganger.why.case.scheduling_unit import SchedulingUnit
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
+lazy from ganger.history.stops import stops_of_job
+lazy from ganger.trial.admitted_gangs import assume_basic_policy
 
 SCHEDULED_KINDS: Final = (POD.name, POD_GROUP.name, COMPOSITE_POD_GROUP.name)
 
@@ -85,8 +87,6 @@ class Case:
         """Return the job's stops even where all jobs are asked about, for a cause that depends on them."""
         if self.forked_at is not None:
             return JobStops()
-        from ganger.history.stops import stops_of_job
-
         return stops_of_job(self.cluster, self.state, self.ref)
 
     @property
@@ -121,8 +121,6 @@ class Case:
             return None
         trial = self.trial()
         if self.needs_one_pod and isinstance(record, Group) and record.min_count > 1 and self.job.pending:
-            from ganger.trial.admitted_gangs import assume_basic_policy
-
             trial = assume_basic_policy(trial.fork(), record)  # it is a Workload of Kueue
             record = trial.state.groups[record.key]
         return SchedulingUnit(

@@ -1,14 +1,10 @@
 """The runs of the CronJob that was asked about."""
 
-from typing import TYPE_CHECKING
-
 from ganger.history.gaps import gaps_between
 from ganger.interpreting.workloads.creation.missing_pods import has_run_since
 from ganger.interpreting.workloads.jobs.readers.batch import CronJobReader
 from ganger.why.case.case import Case
-
-if TYPE_CHECKING:
-    from ganger.why.case.cron_schedules import CronRuns
+lazy from ganger.why.case.cron_schedules import CronRuns, compute_cron_runs
 
 
 def is_cron_job(case: Case) -> bool:
@@ -24,8 +20,6 @@ def cron_runs_or_error(case: Case) -> CronRuns | str:
 
     A run that was due while nothing was recorded does not count as missed.
     """
-    from ganger.why.case.cron_schedules import compute_cron_runs
-
     manifest = case.job.parts[0].manifest or {}
     refused_at = _time_of_standing_refusal(case)
     try:

@@ -4,6 +4,7 @@ from ganger.advising.scheduler_verdicts import gang_system_adapter
 from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.objects import POD_GROUP, Group
 from ganger.why.case.case import Case
+lazy from ganger.interpreting.workloads.gang_systems.groups import OBJECT_NAME
 
 
 def third_party_group_ref(case: Case, group: Group) -> Ref | None:
@@ -48,9 +49,6 @@ def group_display_names(case: Case) -> dict[str, str]:
 
 
 def _original_object_name(case: Case, group: Group) -> str:
-    # Only gangs of other systems come here.
-    from ganger.interpreting.workloads.gang_systems.groups import OBJECT_NAME
-
     return str(annotations_of(case, group).get(OBJECT_NAME, group.name))
 
 

@@ -5,6 +5,8 @@ from typing import Final
 
 from ganger.interpreting.findings.finding import Quoted
 from ganger.why.case.case import Case
+lazy from ganger.interpreting.workloads.gang_systems.registry import is_vague_message
+lazy from ganger.interpreting.workloads.reporters.cluster_autoscaler import has_reason
 
 _WORD: Final = re.compile(r"\w(?:[\w.-]*\w)?")
 _WORDS_WITHOUT_CAUSE: Final = frozenset(
@@ -23,9 +25,6 @@ def names_cause(case: Case, said: Quoted | None) -> bool:
 
     Any other word may be a cause, since ganger cannot know the words of each program.
     """
-    from ganger.interpreting.workloads.gang_systems.registry import is_vague_message
-    from ganger.interpreting.workloads.reporters.cluster_autoscaler import has_reason
-
     if said is None or is_vague_message(said.message) or not has_reason(said.message):
         return False
     job = case.job

@@ -36,6 +36,9 @@ from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.stored import is_finished_or_remote
 from ganger.why.case.scheduling_unit import SchedulingState
+lazy from ganger.interpreting.observing.gangs.gang_members import is_ganger_scheduler
+lazy from ganger.trial.volcano_kai_rules import resolve_topology_aliases
+lazy from ganger.why.case.kueue.placing import case_after_admission, flavor_additions_by_pod_set
 
 _RULES_OF_A_GROUP: Final = frozenset({"schedulingConstraints", "resourceClaims"})
 
@@ -85,8 +88,6 @@ def kueue_node_selector(case: Case) -> set[tuple[str, str]]:
     """Return the flavors' labels that Kueue adds to the nodeSelector of the job's Pods."""
     if (queued := queued_workload(case)) is None:
         return set()
-    from ganger.why.case.kueue.placing import flavor_additions_by_pod_set
-
     return {
         entry for each in flavor_additions_by_pod_set(queued).values() for entry in each.node_selector.items()
     }
@@ -97,8 +98,6 @@ def _plan_job(case: Case) -> PlannedJob:
         return PlannedJob(case.trial(), None)
     if (queued := queued_workload(case)) is None or (queued.has_reservation and not case.job.missing):
         return _JobPlanner(case, {}).plan()
-    from ganger.why.case.kueue.placing import case_after_admission, flavor_additions_by_pod_set
-
     return _JobPlanner(case_after_admission(queued), flavor_additions_by_pod_set(queued)).plan()
 
 
@@ -158,8 +157,6 @@ class _JobPlanner(JobController):
         self._trial.apply_events(self._missing_pod_events(sets, group))
         for root in self._job.groups:
             if root.foreign:
-                from ganger.trial.volcano_kai_rules import resolve_topology_aliases
-
                 resolve_topology_aliases(self._trial, self._trial.state.group_of(root.subject) or root)
         state = self._trial.state
         first = state.pods[self._waiting[0].key if self._waiting else next(iter(self._roles))]
@@ -178,10 +175,6 @@ class _JobPlanner(JobController):
         """
         required: list[TopologyRequirement] = []
         for role in () if self._state.observed is None or self._placings else roles:
-            from ganger.interpreting.observing.gangs.gang_members import (
-                is_ganger_scheduler,
-            )  # a simulated cluster loads no adapter
-
             metadata, spec = ((role.template or {}).get(part) or {} for part in ("metadata", "spec"))
             if is_ganger_scheduler(spec.get("schedulerName"), self._state.schedules):
                 annotations, labels = metadata.get("annotations") or {}, metadata.get("labels") or {}

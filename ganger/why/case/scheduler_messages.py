@@ -19,6 +19,7 @@ from ganger.interpreting.workloads.read_kinds.other_schedulers import (
     is_same_scheduler,
 )
 from ganger.why.case.case import Case
+lazy from ganger.history.stops import OwnPodNames
 
 
 class SchedulerMessage(NamedTuple):
@@ -64,8 +65,6 @@ def _messages_about(state: State, pod: Pod) -> Iterator[SchedulerMessage]:
 
 def _warnings_of_earlier_pods(case: Case, scheduler: str) -> Iterator[SchedulerMessage]:
     """Yield the warnings about the job's failed or deleted Pods, unless a newer Pod has got a node."""
-    from ganger.history.stops import OwnPodNames
-
     job = case.job
     if not job.parts or job.parts[0].manifest is None:
         return

@@ -2,7 +2,6 @@
 
 from contextlib import suppress
 from functools import cached_property
-from typing import TYPE_CHECKING
 
 from ganger.advising.scheduler_verdicts import (
     HasManifests,
@@ -31,9 +30,10 @@ from ganger.interpreting.workloads.read_kinds.events import events_about
 from ganger.interpreting.workloads.reporters.binder import is_refused_binding
 from ganger.why.case.pending_pods import PendingPods
 from ganger.why.case.same_cause import causes_in_messages
-
-if TYPE_CHECKING:
-    from ganger.interpreting.workloads.gang_systems.adapter import GangSystemAdapter
+lazy from ganger.interpreting.workloads.gang_systems.adapter import GangSystemAdapter
+lazy from ganger.interpreting.workloads.gang_systems.coscheduling import RESOURCE_GAP
+lazy from ganger.interpreting.workloads.gang_systems.registry import ADAPTERS
+lazy from ganger.trial.min_resources import find_resource_gaps, min_resources_of
 
 
 class SchedulerReports:
@@ -152,8 +152,6 @@ class SchedulerReports:
         """Return the queueing system that blocks the creation or the scheduling of the Pods, if any."""
         if self.state.observed is None:
             return None
-        from ganger.interpreting.workloads.gang_systems.registry import ADAPTERS
-
         gates = {gate for pod in self.unit.pods for gate in pod.spec.gates}
         if gates:
             return next((each for each in ADAPTERS if all(map(each.owns_gate, gates))), None)
@@ -193,15 +191,11 @@ class SchedulerReports:
         reasons = unmodelled_reasons_for_pods(self.state, self.unit.pods, self.messages)
         if not reasons or self.gang_system is None:
             return reasons
-        from ganger.interpreting.workloads.gang_systems.coscheduling import RESOURCE_GAP
-
         others = tuple(each for each in reasons if RESOURCE_GAP not in each)
         return others if others != reasons and self._can_judge_min_resources() else reasons
 
     def _can_judge_min_resources(self) -> bool:
         """Whether ganger finds a gap, too, or has the field on a copy. An older log lacks the field."""
-        from ganger.trial.min_resources import find_resource_gaps, min_resources_of
-
         group, refusal = self.group, self.refusal
         if not self.unit.is_fork:
             return bool(find_resource_gaps(self._manifests, self.state, group))

@@ -43,6 +43,9 @@ from ganger.why.checks.sibling_waits import is_wait_for_sibling, with_sibling_wa
 from ganger.why.checks.stage_checks import FindingsByCheck, run_stage_checks
 from ganger.why.checks.started import has_started
 from ganger.worker.cluster import Cluster
+lazy from ganger.why.checks.incomplete_input import without_unproven_absences
+lazy from ganger.why.checks.queue.volcano import with_pods_hidden_by_volcano
+lazy from ganger.why.checks.scheduling.autoscaler_outlook import with_autoscaler_in_mind
 
 
 class _Run(NamedTuple):
@@ -84,15 +87,10 @@ def _add_last_resort(run: _Run, findings: list[Finding]) -> list[Finding]:
 
 
 def _heed_autoscaler(run: _Run, findings: list[Finding]) -> list[Finding]:
-    from ganger.why.checks.scheduling.autoscaler_outlook import with_autoscaler_in_mind
-
     case = run.case
     system = case.unit and case.unit.reported.gang_system
-    if system and system.system == "Volcano":
-        from ganger.why.checks.queue.volcano import with_pods_hidden_by_volcano
-
-        if explained := with_pods_hidden_by_volcano(case, findings):
-            return list(explained)
+    if system and system.system == "Volcano" and (explained := with_pods_hidden_by_volcano(case, findings)):
+        return list(explained)
     return list(with_autoscaler_in_mind(case, findings))
 
 
@@ -107,8 +105,6 @@ def _may_lack_objects(case: Case, findings: Sequence[Finding]) -> bool:
 
 
 def _doubt_absences(run: _Run, findings: list[Finding]) -> list[Finding]:
-    from ganger.why.checks.incomplete_input import without_unproven_absences
-
     return without_unproven_absences(run.case, findings)
 
 

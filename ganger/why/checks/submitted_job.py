@@ -5,7 +5,7 @@ nodes, are known only to the checks. These need the Pods, but the checks of crea
 """
 
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from ganger.domain.events import Payload
 from ganger.domain.volumes.facts import VolumeClaimFacts
@@ -16,9 +16,12 @@ from ganger.why.case.kueue.stored import stored_workload_manifest
 from ganger.why.checks.registry import checks_of
 from ganger.why.checks.runner import findings_of
 from ganger.why.checks.scheduling.scheduler_rules import has_scheduler_rules, scheduler_rule_findings
-
-if TYPE_CHECKING:
-    from ganger.trial.job_submission import CreatedObjects
+lazy from ganger.trial.job_submission import CreatedObjects, JobController
+lazy from ganger.trial.retried_claims import events_of_retry
+lazy from ganger.why.checks.scheduling.shared_disks import (
+    findings_of_disks_in_use,
+    findings_of_simulated_placement,
+)
 
 
 class CheckedObjects(NamedTuple):
@@ -59,8 +62,6 @@ def case_once_submitted(case: Case) -> Case:
         return case
     if case.unit is not None and case.unit.reported.waits_for_capacity:
         return case  # no Volcano runs on the copy, so its Pods would be in a gang that is never admitted
-    from ganger.trial.job_submission import JobController
-
     controller = JobController(case.trial(), job, {})
     if not controller.knows_gang_of(job.missing):
         return case
@@ -82,8 +83,6 @@ def case_with_claims_retried(case: Case) -> Case:
     real = case.original
     if real is None or not (claims := _claims_that_lacked_a_class(case, real)):
         return case
-    from ganger.trial.retried_claims import events_of_retry
-
     events = list(events_of_retry(real.trial(), case.trial(), claims))
     return _case_after(case, events) if events else case
 
@@ -111,11 +110,6 @@ def unexplained_kueue_refusals(after: Case, before: Sequence[Finding]) -> list[F
 
 def findings_once_placed(case: Case) -> list[Finding]:
     """Return what is wrong with the disks of a job whose Pods a copy has placed."""
-    from ganger.why.checks.scheduling.shared_disks import (
-        findings_of_disks_in_use,
-        findings_of_simulated_placement,
-    )
-
     return [*findings_of_simulated_placement(case), *findings_of_disks_in_use(case)]
 
 

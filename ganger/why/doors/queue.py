@@ -1,17 +1,12 @@
 """What `ganger queue` asks about the gangs that another system queues."""
 
-from typing import TYPE_CHECKING
-
 from ganger.interpreting.findings.finding import Finding, Stage
 from ganger.interpreting.findings.headline import sort_headline_first
 from ganger.why.case.case import Case
 from ganger.why.checks.registry import checks_of
+lazy from ganger.why.case.kueue.queued_workload import KueueSnapshot
 
 __all__ = ["first_finding_of_queue", "read_kueue_snapshot"]
-
-
-if TYPE_CHECKING:
-    from ganger.why.case.kueue.queued_workload import KueueSnapshot
 
 
 def first_finding_of_queue(case: Case) -> Finding | None:
@@ -23,6 +18,4 @@ def first_finding_of_queue(case: Case) -> Finding | None:
 
 def read_kueue_snapshot(case: Case) -> KueueSnapshot:
     """Return Kueue's objects, with the job and the group of each Workload. Only this loads Kueue's model."""
-    from ganger.why.case.kueue.queued_workload import KueueSnapshot
-
     return KueueSnapshot(case)

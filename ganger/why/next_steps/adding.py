@@ -17,6 +17,10 @@ from ganger.why.checks.forbidden_commands import without_forbidden_commands
 from ganger.why.checks.reported_cause import with_reported_cause
 from ganger.why.checks.started import has_started
 from ganger.why.outlook.stalled_in_the_way import why_job_never_ends
+lazy from ganger.why.checks.common.stop_cures import cure_for
+lazy from ganger.why.next_steps.by_code import STEPS, next_step_for, step_for_unknown_cause
+lazy from ganger.why.next_steps.pod_slots import advice_for_max_pods
+lazy from ganger.why.next_steps.volume_claims import advice_for_volume_claims
 
 
 def with_next_steps(case: Case, findings: Sequence[Finding]) -> list[Finding]:
@@ -35,8 +39,6 @@ def _with_cure_of_first_failure(case: Case, findings: Sequence[Finding]) -> Sequ
     stop = case.cached(first_failure)
     if stop is None or not is_member_still_down(case, stop):
         return findings
-    from ganger.why.checks.common.stop_cures import cure_for
-
     return [replace(main, remedies=(cure_for(case, stop), *main.remedies)), *others]
 
 
@@ -48,8 +50,6 @@ def _with_advice_for_first_cause(case: Case, findings: Sequence[Finding]) -> lis
     )
     if not all(one.leaves_job_blocked for one in cures):
         return extended
-    from ganger.why.next_steps.by_code import STEPS, next_step_for, step_for_unknown_cause
-
     if (main := extended[0]).status is Effect.UNKNOWN:
         # That cause has its own step.
         is_reported = with_reported_cause(case, extended)[0].status is not Effect.UNKNOWN
@@ -88,14 +88,10 @@ def _pod_slot_or_volume_steps(case: Case, finding: Finding) -> Sequence[Remedy]:
     """Return advice on the maxPods limit or on volume claims, which is shown even beside other remedies."""
     if finding.stage is not Stage.SCHEDULING or not finding.needs_change:
         return ()
-    if finding.code in (Code.SCHEDULING_RESOURCES, Code.SCHEDULING_ROOM, Code.SCHEDULING_TOPOLOGY):
-        from ganger.why.next_steps.pod_slots import advice_for_max_pods
-
-        if steps := advice_for_max_pods(case, finding):
-            return steps
+    lacks_room = finding.code in (Code.SCHEDULING_RESOURCES, Code.SCHEDULING_ROOM, Code.SCHEDULING_TOPOLOGY)
+    if lacks_room and (steps := advice_for_max_pods(case, finding)):
+        return steps
     if finding.code in (Code.SCHEDULING_VOLUMES, Code.SCHEDULING_ROOM) and case.state.volumes.claims:
-        from ganger.why.next_steps.volume_claims import advice_for_volume_claims
-
         restored = {name for each in finding.remedies if each.undoes_change for name in each.subjects}
         return advice_for_volume_claims(case, restored)
     return ()

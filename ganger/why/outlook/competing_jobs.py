@@ -3,7 +3,7 @@
 from collections.abc import Callable, Hashable, Iterable, Iterator
 from functools import cache
 from itertools import compress
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from ganger.counterfactuals.rivals import single_pods_demand, waiting_rivals
 from ganger.domain.kube.phrase import Ref
@@ -22,10 +22,12 @@ from ganger.why.case.case import Case
 from ganger.why.case.due_releases import pods_to_be_released
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.outlook.later_copies import copy_after_running_jobs
-
-if TYPE_CHECKING:
-    from ganger.interpreting.quota.gang_queues import GangQueues, QueuedGang
-    from ganger.why.case.kueue.queued_workload import QueuedWorkload
+lazy from ganger.interpreting.quota.gang_queues import GangQueues, QueuedGang
+lazy from ganger.interpreting.quota.objects import KueueWorkload, total_request
+lazy from ganger.interpreting.quota.stop_reasons import cluster_queue_of, workload_stop_reasons
+lazy from ganger.why.case.kueue.queued_workload import QueuedWorkload
+lazy from ganger.why.checks.queue.kai import KaiQueueCheck
+lazy from ganger.why.checks.queue.volcano import VolcanoQueueCheck
 
 
 class CompetingJobs(NamedTuple):
@@ -147,9 +149,7 @@ def scarcest_resource(queued: QueuedWorkload) -> str | None:
 
 def _competitors_in_kueue(queued: QueuedWorkload) -> CompetingJobs | None:
     """Return the competitors in the ClusterQueue; None with fair sharing, whose order needs past usage."""
-    from ganger.interpreting.quota.objects import KueueWorkload, total_request
     from ganger.interpreting.quota.order import queue_sort_key
-    from ganger.interpreting.quota.stop_reasons import cluster_queue_of, workload_stop_reasons
 
     objects, queue, resource = queued.objects, queued.queue, scarcest_resource(queued)
     if queue is None or resource is None or queue.admission_mode != "NoAdmissionFairSharing":
@@ -191,9 +191,6 @@ def competitors_in_gang_queue(
 
     `after` is the cluster after a remedy, whose limits and nodes may let more of them in.
     """
-    from ganger.why.checks.queue.kai import KaiQueueCheck
-    from ganger.why.checks.queue.volcano import VolcanoQueueCheck
-
     check = next((each for each in (KaiQueueCheck(), VolcanoQueueCheck()) if each.applies(case)), None)
     if check is None or (read := check.read_queues_and_gang(case)) is None:
         return None

@@ -33,6 +33,7 @@ from ganger.why.checks.awaited.ending_jobs import (
 from ganger.why.checks.awaited.idle_holders import quota_holder_of
 from ganger.why.checks.awaited.stalled_jobs import own_groups_of, unfinished_workload
 from ganger.why.checks.started import enough_pods_are_bound, is_pod_running
+lazy from ganger.why.case.kueue.queued_workload import KueueSnapshot
 
 _SUCCEEDED: Final = Raw(b'{"phase":"Succeeded"}')
 
@@ -114,8 +115,6 @@ def _find_users_of_quota_alone(case: Case) -> list[Ref]:
     gangs = (*state.groups.values(), *state.composites.values())
     jobs += (quota_holder_of(case, each) for each in gangs if each.foreign and each.key not in workloads)
     if CLUSTER_QUEUE.name in state.read_objects:
-        from ganger.why.case.kueue.queued_workload import KueueSnapshot
-
         queues = case.cached_for_all_jobs(KueueSnapshot)
         admitted = (each for each in queues.objects.workloads.values() if each.reservation)
         jobs += (queues.job_of(each.key) for each in admitted if not each.finished)
@@ -246,7 +245,6 @@ def _complete_evictions(case: Case, trial: Trial) -> None:
     """Release the quota of the Workloads that Kueue is evicting, unless that is overdue."""
     if CLUSTER_QUEUE.name not in case.state.read_objects:
         return
-    from ganger.why.case.kueue.queued_workload import KueueSnapshot
 
     def clear_admission(manifest: dict[str, Any]) -> None:
         del manifest["status"]["admission"]

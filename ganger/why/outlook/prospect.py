@@ -58,6 +58,10 @@ from ganger.why.outlook.later_copies import (
     users_of_quota_alone,
 )
 from ganger.why.outlook.small_copy import small_copy_for
+lazy from ganger.explaining.misfits.devices import are_devices_too_few
+lazy from ganger.explaining.proofs.feasibility import INFEASIBLE, check_feasibility
+lazy from ganger.why.case.planned_pods import plan_job_with_all_pods
+lazy from ganger.why.outlook.strict_order import blocking_workload
 
 
 class Prospect(NamedTuple):
@@ -209,7 +213,6 @@ def _test_on_copies(case: Case, findings: Sequence[Finding], main: Finding) -> P
         return found._replace(outlook=Outlook.UNKNOWN)  # one of them may end, or start, and the others not
     if found.outlook is Outlook.STUCK or queued is None or queued.has_reservation:
         return found
-    from ganger.why.outlook.strict_order import blocking_workload
 
     def prospect_in_queue(copy: LaterCopy) -> Prospect:
         key = blocking_workload(queued, copy, lambda other: prospect_on(other, ()).outlook is Outlook.STUCK)
@@ -306,10 +309,6 @@ def _gang_exceeds_empty_nodes(case: Case) -> bool:
 
 def _has_no_placement(later: Case) -> bool:
     """Whether a failed attempt is a proof. The scheduler never moves a Pod, so it can miss a placement."""
-    from ganger.explaining.misfits.devices import are_devices_too_few
-    from ganger.explaining.proofs.feasibility import INFEASIBLE, check_feasibility
-    from ganger.why.case.planned_pods import plan_job_with_all_pods
-
     plan = plan_job_with_all_pods(later)
     if plan.entity is None or plan.entity.gate is not None or len(plan.pods) == 1:
         return True

@@ -8,6 +8,7 @@ from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Finding, Fix, Remedy
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.retries import is_set_aside
+lazy from ganger.why.blame.new_submission import new_submission_edits
 
 
 def with_reactivation(case: Case, findings: Sequence[Finding], tested: Remedy) -> Remedy | None:
@@ -29,7 +30,5 @@ def with_reactivation(case: Case, findings: Sequence[Finding], tested: Remedy) -
 
 
 def with_new_submission(case: Case, remedy: Remedy) -> Remedy:
-    from ganger.why.blame.new_submission import new_submission_edits
-
     step = () if remedy.kind.includes(Fix.AS_LAST_RUN) else (", then submit the job again",)
     return replace(remedy, phrase=(*remedy.phrase, *step), edits=new_submission_edits(case, remedy.edits))

@@ -18,6 +18,7 @@ from ganger.why.case.planned_pods import is_asked_about_whole_job, plan_job_with
 from ganger.why.checks.runner import findings_of
 from ganger.why.checks.scheduling.scheduler_rules import has_scheduler_rules, scheduler_rule_findings
 from ganger.why.outlook.prospect import ends_of_other_jobs, findings_left, prospect_of
+lazy from ganger.why.remedies.job_remedies import with_victims_clause
 
 _UNRELIABLE: Final = ("it would need a node that may reject its Pods, or the capacity of a stuck Pod",)
 
@@ -152,8 +153,6 @@ def _with_scheduler_victims(remedy: Remedy, after: Case, left: Sequence[Finding]
     preempts = any(each.has(Trait.PREEMPTS) for each in left)
     if remedy.evicts or not (preempts and remedy.proved):
         return remedy
-    from ganger.why.remedies.job_remedies import with_victims_clause
-
     plan = plan_job_with_all_pods(after)
     victims = () if plan.entity is None else plan.trial.decide(plan.entity).attempt.victims
     return with_victims_clause(after, replace(remedy, evicts=tuple(victims)))
@@ -173,8 +172,6 @@ def _with_kueue_victims(remedy: Remedy, case: Case, after: Case) -> Remedy:
         keys += [each.workload for each in evicted if each.workload not in keys]
     if not keys:
         return remedy
-    from ganger.why.remedies.job_remedies import with_victims_clause
-
     pods = tuple(pod.key for key in keys for pod in queued.queues.pods_of(key))
     return with_victims_clause(
         after, replace(remedy, evicts=pods, suspends=True), list(map(queued.job_of, keys))

@@ -15,6 +15,7 @@ from ganger.counterfactuals.search_context import combine_remedies
 from ganger.counterfactuals.trials import needed_parts, smallest_sufficient_number
 from ganger.interpreting.findings.finding import Finding, Fix, Remedy
 from ganger.why.case.case import Case
+lazy from ganger.why.case.job_edits import fewer_pods_remedy
 
 type Verify = Callable[[Remedy], Remedy]
 """Returns a remedy with the result of its test. Raises `BudgetExhausted`."""
@@ -70,8 +71,6 @@ def _target_of(part: Remedy) -> tuple[str, ...]:
 
 
 def _with_most_pods(case: Case, remedy: Remedy, verify: Verify) -> Remedy:
-    from ganger.why.case.job_edits import fewer_pods_remedy
-
     @cache
     def as_good_without(pods: int) -> Remedy | None:
         if (larger := fewer_pods_remedy(case, by=pods)) is None:

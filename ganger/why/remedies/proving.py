@@ -43,6 +43,21 @@ from ganger.why.remedies.judging import (
 )
 from ganger.why.remedies.needless_parts import without_needless_parts
 from ganger.why.remedies.side_effects import with_side_effects
+lazy from ganger.counterfactuals.higher_priority import higher_priority_text_prefix, search_higher_priority
+lazy from ganger.counterfactuals.wider_topology import search_wider_topology
+lazy from ganger.counterfactuals.would_help import HelpfulChanges
+lazy from ganger.interpreting.quota.kai import exceeded_kai_limits, is_preemptible
+lazy from ganger.interpreting.workloads.gang_systems.registry import ADAPTERS
+lazy from ganger.interpreting.workloads.queues.kai import KAI_QUEUES
+lazy from ganger.interpreting.workloads.queues.volcano import VOLCANO_QUEUES
+lazy from ganger.why.case.planned_pods import plan_job_with_all_pods
+lazy from ganger.why.remedies.across_stages import quota_and_nodes_remedy
+lazy from ganger.why.remedies.job_remedies import shrink_to_bound_pods_remedy, to_job_remedy
+lazy from ganger.why.remedies.job_search import JobSearch
+lazy from ganger.why.remedies.moved_services import move_services_remedy
+lazy from ganger.why.remedies.rival_jobs import check_against_rivals
+lazy from ganger.why.remedies.undo_remedy import with_remedies_for_changes
+lazy from ganger.why.remedies.waiting import search_wait_remedy
 
 _QUEUE_KINDS: Final = ("ClusterQueue", "Queue", "ResourceQuota")
 _ADDING_KINDS: Final = frozenset((Fix.RAISE_QUOTA, Fix.ADD_NODES))
@@ -171,7 +186,6 @@ class _RemedyTests:
         can_wait_after_preemption = blame.harm is BlamedHarm.PREEMPTED and not self._needs_repair
         if not (blame.changes and blame.is_tested) or can_wait_after_preemption:
             return findings
-        from ganger.why.remedies.undo_remedy import with_remedies_for_changes
 
         def verify(remedy: Remedy) -> Remedy:
             if blame.needs_new_submission:
@@ -206,8 +220,6 @@ class _RemedyTests:
             sized = (each if each.never else self._with_lasting_quota(each) for each in findings)
             return [each.without_wait_remedy() for each in sized]
         if prospect.is_tested and not self._waits_for_stuck_member():
-            from ganger.why.remedies.waiting import search_wait_remedy
-
             with self._skip_search_on_failure("jobs to wait for"):
                 wait = search_wait_remedy(case, findings, self._budget)
                 main, *others = (
@@ -252,8 +264,6 @@ class _RemedyTests:
         )
         if cause is None or any(each.proved or each.then_waits or not self._not_tried for each in raises):
             return findings
-        from ganger.why.remedies.across_stages import quota_and_nodes_remedy
-
         if prospect_of(self._case, self._findings).needs_repair:  # the nodes are sized for that time, too
             proposed = [self._with_lasting_quota(each) if each.never else each for each in proposed]
         whole = quota_and_nodes_remedy(self._case, proposed, self._budget)
@@ -281,8 +291,6 @@ class _RemedyTests:
                     and (found.proved or found.kind == Fix.WAIT_FOR_JOBS)
                     and case.cached(_may_other_jobs_wait)
                 ):
-                    from ganger.why.remedies.rival_jobs import check_against_rivals
-
                     found = check_against_rivals(promised, self._findings[0], found)
                 yield replace(found, phrase=(*found.phrase, *self._condition_for(found)))
 
@@ -311,13 +319,6 @@ class _RemedyTests:
         running jobs have ended. Only a preemption, and the topology level that starts it at once, depend on
         what runs now.
         """
-        from ganger.counterfactuals.higher_priority import search_higher_priority
-        from ganger.counterfactuals.wider_topology import search_wider_topology
-        from ganger.counterfactuals.would_help import HelpfulChanges
-        from ganger.why.remedies.job_remedies import shrink_to_bound_pods_remedy, to_job_remedy
-        from ganger.why.remedies.job_search import JobSearch
-        from ganger.why.remedies.moved_services import move_services_remedy
-
         case, search = self._case, JobSearch(self._case, self._budget)
         if not search.lacks_nodes:
             return
@@ -462,9 +463,6 @@ def _drops_unmodelled_request(case: Case, remedy: Remedy) -> bool:
     """
     if remedy.kind not in (Fix.CHANGE_SCHEDULER, Fix.DROP_REQUEST) or case.state.observed is None:
         return False
-    from ganger.interpreting.workloads.gang_systems.registry import ADAPTERS
-    from ganger.why.case.planned_pods import plan_job_with_all_pods
-
     plan, state = plan_job_with_all_pods(case), case.state
     pods = {pod.spec: pod for pod in (*case.job.pending, *plan.pods)}.values()
     pods_of_others = [pod for pod in pods if pod.spec.scheduler not in (DEFAULT_SCHEDULER, *state.schedules)]
@@ -495,11 +493,6 @@ def _adapt_to_volcano_or_kai(case: Case, remedy: Remedy) -> Remedy | None:
         or unit.reported.gang_system is None
     ):
         return remedy
-    from ganger.counterfactuals.higher_priority import higher_priority_text_prefix
-    from ganger.interpreting.quota.kai import exceeded_kai_limits, is_preemptible
-    from ganger.interpreting.workloads.queues.kai import KAI_QUEUES
-    from ganger.interpreting.workloads.queues.volcano import VOLCANO_QUEUES
-
     reader = {each.system: each for each in (KAI_QUEUES, VOLCANO_QUEUES)}.get(
         unit.reported.gang_system.system
     )

@@ -9,7 +9,7 @@ A remedy is not enlarged for its rivals: one that suffices for all of them can a
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import islice
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -50,9 +50,11 @@ from ganger.why.outlook.competing_jobs import (
     job_of_queried_object,
     scheduling_order_key,
 )
-
-if TYPE_CHECKING:
-    from ganger.why.case.kueue.queued_workload import QueuedWorkload
+lazy from ganger.interpreting.quota.cycles import run_until_settled
+lazy from ganger.interpreting.workloads.queues.kueue.reading import kueue_reading
+lazy from ganger.why.case.kueue.placing import pod_shape_with_flavors
+lazy from ganger.why.case.kueue.queued_workload import KueueSnapshot, QueuedWorkload
+lazy from ganger.why.checks.creation.quota_usage import other_jobs_creating_pods
 
 _MAX_TRIED_RIVALS: Final = 16
 """So many rivals of one remedy are scheduled on a copy. For the others, a count decides."""
@@ -196,8 +198,6 @@ def _rivals_taking_quota(
     if (
         cause.code == Code.CREATION_QUOTA_EXCEEDED
     ):  # it has no queue: the controller that retries first gets it
-        from ganger.why.checks.creation.quota_usage import other_jobs_creating_pods
-
         return case.cached(other_jobs_creating_pods)
     if cause.code == Code.QUEUE_OVER_LIMIT:
         return [*queue.ahead, *(queue.behind if _frees_room_gradually(remedy) else ())]
@@ -262,11 +262,6 @@ def _rivals_admitted_by_kueue(
     """Yield the other jobs' Pod sets that Kueue would admit after the remedy, even for a non-Kueue job."""
     if CLUSTER_QUEUE.name not in after.state.read_objects:
         return
-    from ganger.interpreting.quota.cycles import run_until_settled
-    from ganger.interpreting.workloads.queues.kueue.reading import kueue_reading
-    from ganger.why.case.kueue.placing import pod_shape_with_flavors
-    from ganger.why.case.kueue.queued_workload import KueueSnapshot
-
     queued, queues = queued_workload(after), after.cached_for_all_jobs(KueueSnapshot)
     settled = (
         run_until_settled(queues.objects, queues.topology_room.fits)

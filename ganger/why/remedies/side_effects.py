@@ -20,6 +20,7 @@ from ganger.why.case.job_gpus import loss_if_stopped
 from ganger.why.checks.awaited.ending_jobs import running_job_of
 from ganger.why.checks.common.pod_faults import needed_pod_count
 from ganger.why.outlook.competing_jobs import job_of_queried_object
+lazy from ganger.why.case.planned_pods import plan_job_with_all_pods
 
 
 def with_side_effects(case: Case, remedy: Remedy) -> Remedy | None:
@@ -89,8 +90,6 @@ def _pods_by_job(case: Case, pods: Iterable[Pod]) -> dict[Ref, list[Pod]]:
 
 
 def _protected_pods(case: Case) -> ProtectedPods:
-    from ganger.why.case.planned_pods import plan_job_with_all_pods
-
     plan = plan_job_with_all_pods(case)
     makers = OwnerLookup(plan.trial.manifests_at, {})
     return ProtectedPods(

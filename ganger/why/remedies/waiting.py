@@ -31,6 +31,7 @@ from ganger.why.outlook.prospect import findings_left_for_job_alone
 from ganger.why.remedies.job_remedies import with_victims_clause
 from ganger.why.remedies.job_search import JobSearch
 from ganger.why.remedies.judging import verify_against_other_stages, verify_remedy
+lazy from ganger.why.checks.queue.kueue.limits import KueueQuotaCheck
 
 _MOST_SETS_TESTED: Final = 8
 _OWN_PODS: Final = "wait until its own terminating Pods are gone"
@@ -78,8 +79,6 @@ def _jobs_that_may_be_awaited(case: Case) -> list[Ref]:
 
 def _jobs_freeing_quota(case: Case, findings: Sequence[Finding]) -> tuple[Ref, ...]:
     if case.forked_at is not None and queued_workload(case) is not None:
-        from ganger.why.checks.queue.kueue.limits import KueueQuotaCheck
-
         # On a fork, the check saves this work. But `whatif` must choose the same jobs as `why`.
         findings = list(KueueQuotaCheck().run(dataclasses.replace(case, forked_at=None)))
     waits = (each for finding in findings for each in finding.remedies if each.kind == Fix.WAIT_FOR_JOBS)

@@ -19,6 +19,7 @@ from ganger.trial.trial import budget_interrupts_cel
 from ganger.why.case.case import NO_JOB, Case
 from ganger.why.waiting.failed_checks import CheckGuard
 from ganger.worker.cluster import Cluster
+lazy from ganger.why.next_runs.cron_jobs import active_cron_jobs
 
 log = logging.getLogger("ganger.why")
 
@@ -115,8 +116,6 @@ class NextRunRounds:
 
     def _update_cron_jobs(self, case: Case) -> None:
         """Add the new CronJobs, and forget the CronJobs that were deleted, replaced or suspended."""
-        from ganger.why.next_runs.cron_jobs import active_cron_jobs  # slow to import
-
         tests = {}
         for ref in active_cron_jobs(case):
             uid = case.state.read_objects[_CRON_JOBS][ref.key].uid

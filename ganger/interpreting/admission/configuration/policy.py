@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from fractions import Fraction
 from math import ceil
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from msgspec.structs import asdict, astuple
 
@@ -15,9 +15,7 @@ from ganger.domain.kube.resources import CPU, EPHEMERAL_STORAGE, MEMORY, PODS
 from ganger.domain.kube.times import MAX_TIME_CHARS, format_go_duration, parse_duration_nanos
 from ganger.domain.nodes.plugins.gpu_packing import MAX_FIRST_RANK_WEIGHT
 from ganger.interpreting.admission import faults, names
-
-if TYPE_CHECKING:  # slow to load, and `why` only writes configurations
-    from ganger.interpreting.admission.api_types.kube_scheduler import Ganger
+lazy from ganger.interpreting.admission.api_types.kube_scheduler import Ganger
 
 _NEVER: Final = "never"
 _AUTO: Final = "auto"

@@ -16,6 +16,8 @@ from ganger.domain.volumes.facts import VolumeClaimFacts
 from ganger.domain.volumes.supply import available_volumes, prebound_volume
 from ganger.domain.volumes.topology import TOPOLOGY_ALIASES, Reach, is_node_in_zones, zone_requirements
 from ganger.interpreting.workloads.jobs.per_state import once_per_state
+lazy from ganger.domain.nodes.plugins.claims.volume_binding import VolumeBinding
+lazy from ganger.domain.nodes.plugins.claims.volume_zone import VolumeZone
 
 _MAX_TERMS: Final = 64
 """The alternatives of several disks multiply. A disk that would exceed this number is left out."""
@@ -57,9 +59,6 @@ def disk_requirements(shape: PodShape) -> list[DiskRequirement]:
 
 def _places_of(state: State, claim: VolumeClaimFacts, disabled_filters: tuple[str, ...]) -> Iterator[Reach]:
     """Yield the affinities that a node must all meet: of the claim's volume, or of a future volume."""
-    from ganger.domain.nodes.plugins.claims.volume_binding import VolumeBinding
-    from ganger.domain.nodes.plugins.claims.volume_zone import VolumeZone
-
     objects = state.volumes
     volume = objects.volume_of(claim)
     if VolumeBinding.name not in disabled_filters:

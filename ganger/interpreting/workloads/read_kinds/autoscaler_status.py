@@ -16,6 +16,7 @@ from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.domain.state.state import State
 from ganger.interpreting.workloads.read_kinds.objects import find_manifest
 from ganger.interpreting.workloads.trimming.declaration import FieldContent, ReadKind, fields
+lazy from ganger.interpreting.admission.documents import read_documents
 
 DEFAULT_STATUS_NAMESPACE: Final = "kube-system"
 STATUS_NAME: Final = "cluster-autoscaler-status"
@@ -141,8 +142,6 @@ def with_parsed_status(config_map: bytes | msgspec.Raw, at: int) -> bytes | msgs
 
 
 def _parse_status(text: str, at: int) -> AutoscalerStatus:
-    from ganger.interpreting.admission.documents import read_documents  # YAML loads slowly
-
     try:
         if found := _WRITTEN_AT.search(text):
             written = parse_rfc3339(found.expand(r"\1T\2\3:\4"))

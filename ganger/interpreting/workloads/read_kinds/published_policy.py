@@ -15,6 +15,8 @@ from ganger.domain.kube.policy import GPU, POLICIES, GpuPolicy
 from ganger.domain.kube.profile import DEFAULT_PROFILE
 from ganger.domain.state.state import State
 from ganger.interpreting.workloads.trimming.declaration import ReadKind, fields
+lazy from ganger.interpreting.admission.api_types.kube_scheduler import Ganger
+lazy from ganger.interpreting.admission.configuration.policy import dump_policy, parse_gpu_policy_settings
 
 POLICY: Final = "ganger.dev/policy"
 LEASE_NAMESPACE: Final = "kube-system"
@@ -47,9 +49,6 @@ class PublishedPolicy(msgspec.Struct, frozen=True, rename="camel"):
     @property
     def gpu_settings(self) -> GpuPolicy | None:
         """The settings of the policy `gpu`; None for another policy, or for invalid settings."""
-        from ganger.interpreting.admission.api_types.kube_scheduler import Ganger
-        from ganger.interpreting.admission.configuration.policy import parse_gpu_policy_settings
-
         own = Ganger(
             policy=self.policy, order=self.order, hold_factor=self.hold_factor, hold_after=self.hold_after
         )
@@ -62,8 +61,6 @@ def policy_annotation(
     config: SchedulerConfigured, holder: str, *, single_zone_node_groups: bool = False
 ) -> str:
     """Encode the policy settings of `config` as JSON, for the annotation on the scheduler's Lease."""
-    from ganger.interpreting.admission.configuration.policy import dump_policy
-
     settings = {key: value for key, value in dump_policy(config.gpu).items() if key != "gpuResources"}
     is_default = all(profile == DEFAULT_PROFILE for profile in config.profiles)
     more = {

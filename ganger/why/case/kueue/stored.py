@@ -9,6 +9,7 @@ from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.interpreting.workloads.read_kinds.objects import find_manifest
 from ganger.interpreting.workloads.trimming.declaration import REPLACED_SLICE
 from ganger.why.case.case import Case
+lazy from ganger.interpreting.observing.gangs.memberships import suffixed_gang_key
 
 
 def stored_workload_manifest(case: Case) -> dict[str, Any] | None:
@@ -29,15 +30,11 @@ def workload_of_group(state: State, group: Group) -> dict[str, Any] | None:
     """Return the manifest of the Workload that `group` stands for."""
     if not group.foreign:
         return None
-    from ganger.interpreting.observing.gangs.memberships import suffixed_gang_key
-
     return find_manifest(state, KUEUE_WORKLOAD, group.key.removesuffix(suffixed_gang_key("", "Kueue")))
 
 
 def group_of_workload(state: State, key: str) -> Group | None:
     """Return the group that stands for the Workload `key` in the State."""
-    from ganger.interpreting.observing.gangs.memberships import suffixed_gang_key
-
     group = state.groups.get(suffixed_gang_key(key, "Kueue")) or state.groups.get(key)
     return group if group is not None and group.foreign else None
 

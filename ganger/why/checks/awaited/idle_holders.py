@@ -15,6 +15,7 @@ from ganger.interpreting.workloads.jobs.reader import is_active
 from ganger.interpreting.workloads.read_kinds.gang_queues import VOLCANO_POD_GROUP
 from ganger.why.case.case import Case
 from ganger.why.checks.common.job_parts import is_suspended_by_queue, parsed_top_level_job
+lazy from ganger.interpreting.workloads.queues.volcano import VOLCANO_QUEUES
 
 CLEANUP_US: Final = 60 * SECOND
 """The time that controllers get to clean up after a job, or to create the Pods of a new group."""
@@ -54,8 +55,6 @@ def _has_members(case: Case, group: Group) -> bool:
 
 def is_abandoned(case: Case, group: Group) -> bool:
     """Whether a PodGroup of Volcano has no owner, and no Pods although those of its namespace were read."""
-    from ganger.interpreting.workloads.queues.volcano import VOLCANO_QUEUES
-
     gang = VOLCANO_QUEUES.read(case.state, case.manifests_at).gangs.get(group.uid)
     return gang is not None and gang.is_abandoned
 

@@ -1,7 +1,7 @@
 """Detects stalled jobs, for which waiting is in vain: they are idle, have no owner, or cannot start up."""
 
 from collections.abc import Iterable, Iterator, Sequence
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from msgspec import structs
 
@@ -42,9 +42,8 @@ from ganger.why.checks.common.program_logs import KUEUE, check_program_runs_reme
 from ganger.why.checks.registry import checks_of
 from ganger.why.checks.started import enough_pods_run, is_pod_running
 from ganger.worker.object_views import record_of
-
-if TYPE_CHECKING:
-    from ganger.why.case.kueue.dead_workloads import DeadWorkload
+lazy from ganger.why.case.job_edits import delete_jobs_remedy
+lazy from ganger.why.case.kueue.dead_workloads import DeadWorkload, dead_workloads
 
 _PREBUILT: Final = "kueue.x-k8s.io/prebuilt-workload-name"
 _JOB_UID: Final = "kueue.x-k8s.io/job-uid"
@@ -198,8 +197,6 @@ def dead_workload_of(case: Case) -> DeadWorkload | None:
     """Return the job's Workload if it keeps its quota after an eviction, or after its Pods have failed."""
     if KUEUE_WORKLOAD.name not in case.state.read_objects:
         return None
-    from ganger.why.case.kueue.dead_workloads import dead_workloads
-
     dead = dead_workloads(case)
     workload = unfinished_workload(case) if dead else None
     return None if workload is None else dead.get(workload.key)
@@ -334,8 +331,6 @@ def _delete_job_remedy(case: Case, *, does_no_work: bool) -> Remedy | None:
 
     Pass `does_no_work` for a leftover or deadlocked job, whose deletion loses no work.
     """
-    from ganger.why.case.job_edits import delete_jobs_remedy
-
     remedy = delete_jobs_remedy([case.job], edits_simulating_job_end(case, [case.ref]))
     return structs.replace(remedy, stops_no_work=does_no_work) if remedy.commands else None
 

@@ -24,6 +24,9 @@ from ganger.text.ages import format_duration
 from ganger.why.case.case import Case
 from ganger.why.checks.common.node_health import is_node_ready
 from ganger.why.checks.common.pod_faults import unbound_pods
+lazy from ganger.interpreting.workloads.controllers.fixed_pools import selects_fixed_pool
+lazy from ganger.why.case.planned_pods import plan_job_with_all_pods
+lazy from ganger.why.checks.common.aged_events import current_answer
 
 
 def autoscaler_replies_to_pods(case: Case) -> list[tuple[Pod, ScaleUpAnswer]]:
@@ -53,8 +56,6 @@ def _latest_replies(case: Case) -> list[tuple[Pod, ScaleUpAnswer]]:
         ):
             answer = karpenter.failed_launch_answer(answer, failures[0])
         if answer.autoscaler == cluster_autoscaler.CLUSTER_AUTOSCALER:
-            from ganger.why.checks.common.aged_events import current_answer
-
             key = (shape_with_disks(case.state, pod), answer)
             if key not in current_answers:
                 current_answers[key] = current_answer(case, *key)
@@ -82,8 +83,6 @@ def pods_of_fixed_pools(case: Case, pods: Sequence[Pod]) -> list[Pod]:
     """
     if not pods:
         return []
-    from ganger.interpreting.workloads.controllers.fixed_pools import selects_fixed_pool
-
     actual = case.original or case
     replies = {pod.spec.shape: answer for pod, answer in autoscaler_replies_to_pods(actual)}
     shapes = {pod.spec.shape for pod in pods} - _shapes_that_caused_a_scale_up(actual)
@@ -104,8 +103,6 @@ def autoscaler_for_job(case: Case) -> str:
     """Return the name of the cluster's autoscaler; empty without one, or if the job selects a fixed pool."""
     if not (autoscaler := autoscaler_of((case.original or case).state)):
         return ""
-    from ganger.why.case.planned_pods import plan_job_with_all_pods
-
     pods = plan_job_with_all_pods(case).pods
     is_of_fixed_pool = bool(pods) and len(pods_of_fixed_pools(case, pods)) == len(pods)
     return "" if is_of_fixed_pool else autoscaler

@@ -1,7 +1,7 @@
 """A CronJob has no Job yet, or does not create the Jobs that its schedule asks for."""
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -30,9 +30,7 @@ from ganger.why.checks.common.program_logs import (
     component_for_stage,
     heed_message_or_read_log,
 )
-
-if TYPE_CHECKING:
-    from ganger.why.case.cron_schedules import CronRuns
+lazy from ganger.why.case.cron_schedules import CronRuns
 
 _DEADLINE: Final = "startingDeadlineSeconds"
 _RUN_FAILURE_REASONS: Final = ("FailedCreate", "FailedDelete", "FailedGet")

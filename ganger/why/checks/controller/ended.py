@@ -43,6 +43,8 @@ from ganger.why.checks.common.job_parts import metadata_of, parsed_top_level_job
 from ganger.why.checks.common.node_health import stuck_pod_remedies
 from ganger.why.checks.common.stop_cures import cure_for
 from ganger.why.checks.controller.volcano_policies import with_volcano_policy
+lazy from ganger.why.checks.startup.crash import CrashAtStartCheck
+lazy from ganger.why.checks.startup.image_and_runtime import RuntimeFailureCheck
 
 _IGNORE_DISRUPTIONS: Final = (
     "restartPolicy: Never and podFailurePolicy: "
@@ -315,9 +317,6 @@ def _fatal_container_failure(case: Case, failure: Quoted) -> Stop | None:
 
 def failure_after_start(case: Case) -> Stop | None:
     """Return the job's first failure, unless a finding of the startup stage describes it."""
-    from ganger.why.checks.startup.crash import CrashAtStartCheck
-    from ganger.why.checks.startup.image_and_runtime import RuntimeFailureCheck
-
     if CrashAtStartCheck().find_faults(case) or RuntimeFailureCheck().find_faults(case):
         return None
     return case.cached(first_failure)

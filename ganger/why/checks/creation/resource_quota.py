@@ -48,6 +48,7 @@ from ganger.why.checks.creation.template_check import (
     pods_to_create,
     resubmit_remedy,
 )
+lazy from ganger.why.case.job_edits import fewer_pods_remedy
 
 _OBJECT_COUNT_PREFIXES: Final = ("count/", "services", "secrets", "configmaps")
 QUOTA_EXCEEDED: Final = ("it would exceed a ResourceQuota",)
@@ -214,8 +215,6 @@ def _quota_exceeded_finding(
     needs_all = case.job.needs_room_for_all and not case.job.bound
     finding = replace(finding, never=needs_all and any(gap.needed > gap.hard for gap in gaps))
     if finding.never and case.level and not of_parts:
-        from ganger.why.case.job_edits import fewer_pods_remedy
-
         too_many = sum(each.number for each in demands) - within_limits
         finding = replace(
             finding, remedies=(*finding.remedies, *filter(None, [fewer_pods_remedy(case, by=too_many)]))

@@ -22,6 +22,7 @@ from ganger.why.checks.common.job_parts import is_suspended_by_queue, unfinished
 from ganger.why.checks.common.outages import Outage, outage_of
 from ganger.why.checks.common.program_logs import KUEUE, ClusterComponent
 from ganger.why.checks.started import enough_pods_are_bound
+lazy from ganger.interpreting.workloads.gang_systems.kueue import Kueue
 
 _VOLCANO_SCHEDULER: Final = "volcano"
 
@@ -78,8 +79,6 @@ def _waits_for_kueue(case: Case) -> bool:
         return True
     if case.unit is None or case.unit.reported.gating_system is None:
         return False
-    from ganger.interpreting.workloads.gang_systems.kueue import Kueue  # a simulated cluster loads no adapter
-
     return isinstance(case.unit.reported.gating_system, Kueue)
 
 

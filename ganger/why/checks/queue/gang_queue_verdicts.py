@@ -4,14 +4,13 @@ from ganger.domain.kube.phrase import Phrase
 from ganger.interpreting.describing.figures.causes import CauseKind
 from ganger.why.case.case import Case
 from ganger.why.case.same_cause import causes_in_messages
+lazy from ganger.why.checks.queue.kai import KaiQueueCheck
+lazy from ganger.why.checks.queue.volcano import VolcanoQueueCheck
 
 
 def is_blocked_by_gang_queue(case: Case) -> bool:
     if not case.state.read_objects:
         return False
-    from ganger.why.checks.queue.kai import KaiQueueCheck
-    from ganger.why.checks.queue.volcano import VolcanoQueueCheck
-
     return VolcanoQueueCheck().blocks_job(case) or KaiQueueCheck().blocks_job(case)
 
 
@@ -20,9 +19,6 @@ def passes_gang_queue_after_change(case: Case) -> bool:
     before = case.original
     if before is None or not case.state.read_objects:
         return False
-    from ganger.why.checks.queue.kai import KaiQueueCheck
-    from ganger.why.checks.queue.volcano import VolcanoQueueCheck
-
     check = next((each for each in (KaiQueueCheck(), VolcanoQueueCheck()) if each.applies(case)), None)
     if check is None or check.read_queues_and_gang(case) is None or check.run(case):
         return False
@@ -36,6 +32,4 @@ def borrowing_queue_clauses(case: Case) -> tuple[Phrase, ...]:
     """Return clauses naming the Volcano Queues that exceed their share of the resource the job needs."""
     if not case.state.read_objects:
         return ()
-    from ganger.why.checks.queue.volcano import VolcanoQueueCheck
-
     return tuple(VolcanoQueueCheck().borrower_clauses(case))

@@ -35,6 +35,7 @@ from ganger.why.checks.awaited.quota_users import (
     with_quota_user_advice,
 )
 from ganger.why.checks.check import Check
+lazy from ganger.why.checks.queue.kueue.remedies import set_fields_remedy
 
 UNREADABLE: Final = "queue.unreadable"
 _OF_CLUSTER: Final = (CLUSTER, OVERCOMMIT)
@@ -237,8 +238,6 @@ def merge_raise_remedies(raises: Sequence[Remedy]) -> Remedy:
 def raise_queue_field_remedy(
     kind: ReadKind, queue: str, path: tuple[str, ...], before: object, after: object
 ) -> Remedy:
-    from ganger.why.checks.queue.kueue.remedies import set_fields_remedy
-
     phrase = (f"raise {'.'.join(path)} of ", queue_ref(queue), f" from {before} to {after}")
     return replace(
         set_fields_remedy(Fix.RAISE_QUOTA, phrase, kind, queue, (path, after)),

@@ -45,6 +45,7 @@ from ganger.why.checks.queue.gang_queues import (
     queue_ref,
     raise_queue_field_remedy,
 )
+lazy from ganger.why.case.planned_pods import plan_job_with_all_pods
 
 _ASSUMPTIONS: Final = {
     SHARE: "ganger assumes Volcano's default configuration (the plugin proportion, and no reclaim)",
@@ -175,8 +176,6 @@ def _cluster_size_overrun(case: Case, tree: GangQueues, gang: QueuedGang) -> Quo
 
 
 def _whole_job_does_not_fit(case: Case) -> bool:
-    from ganger.why.case.planned_pods import plan_job_with_all_pods
-
     plan = plan_job_with_all_pods(case)
     if plan.entity is None or plan.entity.gate is not None:
         return False
@@ -191,8 +190,6 @@ def _with_reduced_min_resources(case: Case, gang: QueuedGang) -> QueuedGang:
     is_of_user = case.is_job_edited and gang.job.startswith("PodGroup/")  # no controller rewrites it
     if job.bound or is_same or is_of_user:
         return gang
-    from ganger.why.case.planned_pods import plan_job_with_all_pods
-
     if not (shapes := [pod.spec.shape for pod in plan_job_with_all_pods(case).pods]):
         return gang
     needed = job.needed or len(shapes)

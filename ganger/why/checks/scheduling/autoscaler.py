@@ -40,6 +40,7 @@ from ganger.why.checks.check import Check
 from ganger.why.checks.common.pod_faults import describe_pod_count, needed_pod_count, untested_remedy
 from ganger.why.checks.common.program_logs import ClusterComponent, read_program_log_remedy
 from ganger.why.checks.common.scale_up import autoscaler_replies_to_pods, pods_of_fixed_pools
+lazy from ganger.interpreting.workloads.controllers.node_groups import node_groups_for
 
 _HAS_ERROR: Final = "has the provider's error, which an administrator can read"
 
@@ -111,8 +112,6 @@ def _suits_only_static_nodes(case: Case, pod: Pod) -> bool:
 
 
 def _are_suitable_nodes_outside_pools(case: Case, pod: Pod) -> bool:
-    from ganger.interpreting.workloads.controllers.node_groups import node_groups_for
-
     nodes = node_groups_for(case.state, shape_with_disks(case.state, pod)).suitable_nodes
     return bool(nodes) and not any(POOL_LABEL in node.labels for node in nodes)
 
@@ -123,8 +122,6 @@ def _obstacle_in(
     """Return the obstacle in a refusal that matters to the Pod; None if the refusal is not understood."""
     shape = shape_with_disks(case.state, pod)
     if answer.said.reason == REFUSAL:
-        from ganger.interpreting.workloads.controllers.node_groups import node_groups_for
-
         groups = node_groups_for(case.state, shape)
         return groups.obstacle_in_refusal(answer.said.message, has_nodes_coming=has_nodes_coming)
     pools = read_node_pools(case.state) if answer.autoscaler == KARPENTER else None

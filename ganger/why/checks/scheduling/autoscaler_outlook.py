@@ -37,6 +37,9 @@ from ganger.why.checks.scheduling.autoscaler import (
     count_lacking,
     no_scale_up_finding,
 )
+lazy from ganger.interpreting.workloads.controllers.node_groups import node_groups_for
+lazy from ganger.why.case.planned_pods import plan_job_with_all_pods
+lazy from ganger.why.checks.scheduling.shared_disks import may_share_one_node_disk
 
 _FIRST_ANSWER_US: Final = 60 * SECOND
 """Cluster Autoscaler lets new Pods with GPUs wait for 30 seconds, and then answers in its next loop."""
@@ -63,8 +66,6 @@ def _may_end_with_new_nodes(case: Case, finding: Finding) -> bool:
 
 def _lacks_nodes_for_disks(case: Case, finding: Finding) -> bool:
     """Whether a count shows too few nodes where the disks are, and a new node could attach them."""
-    from ganger.why.checks.scheduling.shared_disks import may_share_one_node_disk
-
     pods = _pods_without_nodes(case, [finding])
     return any(map(disk_requirements, count_lacking(case, pods))) and not may_share_one_node_disk(case, pods)
 
@@ -191,8 +192,6 @@ def _pods_without_nodes(case: Case, lacks: Sequence[Finding]) -> list[Pod]:
     """Return the job's waiting Pods, and its future ones if a finding is about those."""
     if all(each.status is Effect.BLOCKS and each.code != Code.SCHEDULING_ROOM for each in lacks):
         return [pod for pod in case.job.pending if pod.deletion is None]
-    from ganger.why.case.planned_pods import plan_job_with_all_pods
-
     return plan_job_with_all_pods(case).pods
 
 
@@ -297,8 +296,6 @@ def _priority_obstacle(pods: Sequence[Pod]) -> ScaleUpObstacle | None:
 
 
 def _obstacle_in_status(case: Case, shapes: Iterable[PodShape]) -> ScaleUpObstacle | None:
-    from ganger.interpreting.workloads.controllers.node_groups import node_groups_for
-
     obstacles = (node_groups_for(case.state, shape).obstacle_in_status() for shape in shapes)
     return next(filter(None, obstacles), None)
 

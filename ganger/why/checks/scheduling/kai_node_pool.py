@@ -30,6 +30,7 @@ from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
 from ganger.why.checks.queue.gang_queues import queue_ref
 from ganger.why.checks.queue.kai import KaiQueueCheck
+lazy from ganger.why.case.planned_pods import plan_job_with_all_pods
 
 _DEFAULT_SHARD: Final = f"{KAI_SCHEDULER}-default-"
 """KAI's operator names the Deployment of a scheduler after its SchedulingShard."""
@@ -78,8 +79,6 @@ def _find_pooled_pods(case: Case) -> _PooledPods | None:
     if unit is not None and unit.entity is not None and unit.entity.gate is None:
         trial, entity, status = unit.trial, unit.entity, Effect.BLOCKS
     elif case.shared is None:
-        from ganger.why.case.planned_pods import plan_job_with_all_pods
-
         plan = plan_job_with_all_pods(case)
         if plan.entity is None or plan.entity.gate is not None:
             return None

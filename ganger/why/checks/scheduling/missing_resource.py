@@ -38,6 +38,9 @@ from ganger.why.checks.scheduling.unplaced_pods import (
     unplaced_pods,
 )
 from ganger.why.checks.shortage.record import find_shortage
+lazy from ganger.counterfactuals.cordons import repair_devices_remedy
+lazy from ganger.interpreting.observing.gangs.gang_members import is_ganger_scheduler
+lazy from ganger.interpreting.workloads.gang_systems.kai import Kai
 
 _SIMILARITY_CUTOFF: Final = 0.8
 """By difflib. `nvidia.com/gpus` is that near to `nvidia.com/gpu`, and `amd.com/gpu` is not."""
@@ -167,8 +170,6 @@ class MissingResourceCheck(Check):
     def _unhealthy_devices_fault(
         self, resource: str, lost: Mapping[str, int], capacity: int, to_repair: Sequence[str]
     ) -> _ResourceFault:
-        from ganger.counterfactuals.cordons import repair_devices_remedy
-
         remedy = repair_devices_remedy(to_repair)
         number = sum(lost.values())
         verb = by_count(number, "is", "are")
@@ -367,8 +368,6 @@ class DeviceClassResourceCheck(Check):
         return state.observed is not None and bool(state.devices.classes and state.nodes.names())
 
     def run(self, case: Case) -> Iterator[Finding]:
-        from ganger.interpreting.observing.gangs.gang_members import is_ganger_scheduler  # slow to import
-
         state, asking = case.state, dict[str, set[str]]()
         for pod in case.job.pending:
             if is_ganger_scheduler(pod.spec.scheduler, state.schedules):
@@ -412,8 +411,6 @@ class KaiGpuMemoryCheck(Check):
     def applies(self, case: Case) -> bool:
         if case.state.observed is None:
             return False
-        from ganger.interpreting.workloads.gang_systems.kai import Kai  # a simulated cluster does without
-
         return any(pod.spec.scheduler in Kai.schedulers for pod in case.job.pending)
 
     def run(self, case: Case) -> Iterator[Finding]:

@@ -39,6 +39,8 @@ from ganger.why.checks.scheduling.unplaced_pods import (
     pods_summary_phrase,
     with_cause_of_refusal,
 )
+lazy from ganger.trial.volcano_kai_rules import NO_SHARED_GPU
+lazy from ganger.why.case.kueue.placing import node_restricting_flavors
 
 _GATE_CAUSES = (CauseKind.GATES, CauseKind.MINIMUM, CauseKind.MISSING_GROUP, CauseKind.QUOTA)
 
@@ -187,8 +189,6 @@ def _fractional_gpu_remedies(unit: SchedulingUnit) -> Iterator[Remedy]:
     """
     if unit.is_scheduled_by_ganger or (opinion := unit.dry_run.opinion) is None or not opinion.rule:
         return
-    from ganger.trial.volcano_kai_rules import NO_SHARED_GPU
-
     if NO_SHARED_GPU in opinion.rule:
         yield Remedy(
             kind=Fix.WAIT_FOR_JOBS, phrase=("wait until other Pods free a GPU, or enough of a shared one",)
@@ -207,8 +207,6 @@ def _describe_flavor_selectors(case: Case) -> str:
     """Describe the flavors from which Kueue has put a node selector into the job's Pods."""
     if (queued := queued_workload(case)) is None:
         return ""
-    from ganger.why.case.kueue.placing import node_restricting_flavors
-
     return " and".join(
         f" to flavor {name}, which sets the selector {', '.join(map('='.join, labels.items()))}"
         for name in node_restricting_flavors(queued)

@@ -37,6 +37,7 @@ from ganger.why.checks.scheduling.reserved_for_others import (
 )
 from ganger.why.checks.shortage.demand import demands_of_entity
 from ganger.why.checks.shortage.record import exceeds_empty_nodes
+lazy from ganger.why.case.planned_pods import gpu_policy_job_subject
 
 _LOST_NODES_MESSAGE: Final = (
     "it has lost Pods, and its old nodes are reserved for other gangs or no longer accept its Pods"
@@ -129,8 +130,6 @@ def _gpu_policy_job_name(case: Case) -> str | None:
         return state.forest.root_entity_name(record.key, record.kind)
     if record is not None and not record.terminal:
         return None if record.node is not None and case.ref.kind == "Pod" else state.entity_name(record)
-    from ganger.why.case.planned_pods import gpu_policy_job_subject
-
     return gpu_policy_job_subject(case)
 
 

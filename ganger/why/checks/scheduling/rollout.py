@@ -28,6 +28,7 @@ from ganger.why.case.job_gpus import loss_if_stopped
 from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.job_parts import metadata_of
+lazy from ganger.why.checks.creation.resource_quota import QuotaExceededCheck
 
 
 class _Rollout(NamedTuple):
@@ -164,8 +165,6 @@ def _shortage_caused_by_old_pods(rollout: _Rollout) -> str:
             if after and after.unit and after.unit.scheduling_state is SchedulingState.FITS
             else ""
         )
-    from ganger.why.checks.creation.resource_quota import QuotaExceededCheck
-
     if not rollout.sets or not any(QuotaExceededCheck().run(case)):
         return ""
     after = case.after_edits(rollout.replica_set_edits(new=rollout.limits.replicas))

@@ -1,7 +1,7 @@
 """Whether there is room for a job that has not come to the scheduler yet."""
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -31,9 +31,14 @@ from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
 from ganger.why.checks.check import Check
 from ganger.why.checks.scheduling.scheduler_rules import scheduler_rule_findings
 from ganger.why.checks.scheduling.unplaced_pods import with_cause_of_refusal
-
-if TYPE_CHECKING:
-    from ganger.why.case.planned_pods import PlannedJob
+lazy from ganger.why.case.kueue.placing import node_restricting_flavors
+lazy from ganger.why.case.planned_pods import PlannedJob, plan_job_with_all_pods
+lazy from ganger.why.case.room_once_admitted import (
+    dry_run_once_admitted,
+    total_shortage_of_gated_gang,
+    unknown_room_reason,
+)
+lazy from ganger.why.checks.scheduling.shared_disks import shared_disk_findings
 
 _LEADER_AND_FOLLOWERS: Final = "its leader and the Pods that follow it"
 
@@ -50,8 +55,6 @@ class SharedDiskCheck(Check):
 
     def run(self, case: Case) -> Iterator[Finding]:
         if case.job.missing or any(pod.spec.volumes for pod in case.job.pods):
-            from ganger.why.checks.scheduling.shared_disks import shared_disk_findings
-
             yield from shared_disk_findings(case)
 
 
@@ -111,13 +114,6 @@ def _lacks_members(unit: SchedulingUnit) -> bool:
 
 def _planned_pods_fit_findings(case: Case, status: Effect) -> Iterator[Finding]:
     """Yield whether all the job's Pods, even uncreated ones, would fit. If not, the finding has `status`."""
-    from ganger.why.case.planned_pods import plan_job_with_all_pods
-    from ganger.why.case.room_once_admitted import (
-        dry_run_once_admitted,
-        total_shortage_of_gated_gang,
-        unknown_room_reason,
-    )
-
     plan = plan_job_with_all_pods(case)
     unit = case.unit
     is_gated = unit is not None and not unit.is_fork and unit.group and unit.reported.gating_system
@@ -225,8 +221,6 @@ def _lacks_domain_in_kueue_too(case: Case, finding: Finding) -> bool:
 def _restricting_flavors(case: Case) -> str:
     if (queued := queued_workload(case)) is None:
         return ""
-    from ganger.why.case.kueue.placing import node_restricting_flavors
-
     return " and ".join(node_restricting_flavors(queued))
 
 

@@ -5,6 +5,8 @@ from collections.abc import Iterator
 from ganger.interpreting.findings.finding import Finding
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
+lazy from ganger.why.checks.scheduling.kai_node_pool import KaiNodePoolCheck
+lazy from ganger.why.checks.scheduling.min_resources import MinResourcesCheck
 
 
 def has_scheduler_rules(case: Case) -> bool:
@@ -20,7 +22,4 @@ def scheduler_rule_findings(case: Case) -> list[Finding]:
 def _checks_that_apply(case: Case) -> Iterator[Check]:
     if case.state.observed is None:
         return
-    from ganger.why.checks.scheduling.kai_node_pool import KaiNodePoolCheck
-    from ganger.why.checks.scheduling.min_resources import MinResourcesCheck
-
     yield from (check for check in (MinResourcesCheck(), KaiNodePoolCheck()) if check.applies(case))

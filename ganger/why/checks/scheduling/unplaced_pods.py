@@ -25,6 +25,7 @@ from ganger.why.case.group_names import subgroup_name, third_party_group_ref
 from ganger.why.case.job_edits import template_edits
 from ganger.why.checks.scheduling.written_settings import describe_origins_of_needs
 from ganger.why.checks.shortage.record import find_shortage
+lazy from ganger.why.case.planned_pods import plan_job_with_all_pods
 
 _COUNTED_CAUSES: Final = frozenset(
     (
@@ -63,8 +64,6 @@ def unplaced_pods(case: Case) -> Iterator[UnplacedPods]:
     if ready := [pod for pod in waiting if not pod.spec.gates]:
         yield UnplacedPods(ready, is_ahead=False)
     if case.shared is None and (len(ready) < len(waiting) or job.missing or (job.groups and not job.pods)):
-        from ganger.why.case.planned_pods import plan_job_with_all_pods
-
         known = {pod.key for pod in ready}
         if later := [pod for pod in plan_job_with_all_pods(case).pods if pod.key not in known]:
             yield UnplacedPods(later, is_ahead=True)

@@ -29,6 +29,8 @@ from ganger.why.checks.shortage.gaps import Gap, GapFinder
 from ganger.why.checks.shortage.holders import Occupants, find_holders, with_quota_holders_sorted
 from ganger.why.checks.shortage.rows import RowMaker
 from ganger.why.checks.shortage.unlisted import Supply, UnlistedResources, unlisted_supplies
+lazy from ganger.why.case.planned_pods import plan_job_with_all_pods
+lazy from ganger.why.checks.shortage.kueue_domains import first_refused_pod_set
 
 _MAX_ROWS: Final = 3
 
@@ -94,8 +96,6 @@ def find_kueue_domain_shortage(
     case: Case, horizon: Horizon, occupants: Occupants | None = None
 ) -> NodeShortage | None:
     """Return the shortage for which Kueue finds no topology domain; None if Kueue counts differently."""
-    from ganger.why.checks.shortage.kueue_domains import first_refused_pod_set
-
     if (queued := queued_workload(case)) is None or (refused := first_refused_pod_set(queued)) is None:
         return None
     if (waiting := _countable_pods(case)) is None:
@@ -252,8 +252,6 @@ def _waiting_pods(case: Case) -> WaitingPods | None:
     """Return the Pods that a scheduler refuses, or else the Pods as they would come before the scheduler."""
     unit = case.unit
     if unit is None or unit.entity is None or unit.scheduling_state is not SchedulingState.REFUSED:
-        from ganger.why.case.planned_pods import plan_job_with_all_pods
-
         plan = plan_job_with_all_pods(case)
         return None if plan.entity is None else WaitingPods(plan.trial.state, plan.entity)
     system = unit.reported.gang_system

@@ -8,6 +8,7 @@ from ganger.interpreting.workloads.reporters import kubelet
 from ganger.why.case.case import Case
 from ganger.why.checks.common.pod_faults import PodFault, untested_remedy
 from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod, describe_container
+lazy from ganger.why.checks.scheduling.shared_disks import shared_disk_fault
 
 
 class MissingConfigMapOrSecretCheck(StartupCheck):
@@ -64,11 +65,10 @@ class VolumeNotMountedCheck(StartupCheck):
 
     def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
         event = stuck.mount_or_sandbox_warning(case)
-        if stuck.pod.spec.volumes and stuck.awaits_volumes_or_sandbox and case.state.observed is not None:
-            from ganger.why.checks.scheduling.shared_disks import shared_disk_fault
-
-            if fault := shared_disk_fault(case, stuck.pod, event):
-                return fault
+        may_await_disk = bool(stuck.pod.spec.volumes) and stuck.awaits_volumes_or_sandbox
+        is_real = case.state.observed is not None
+        if may_await_disk and is_real and (fault := shared_disk_fault(case, stuck.pod, event)):
+            return fault
         if (
             event is None
             or event.reason not in kubelet.MOUNT_FAILURES

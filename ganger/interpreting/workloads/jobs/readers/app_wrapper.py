@@ -29,6 +29,7 @@ from ganger.interpreting.workloads.jobs.unchecked_fields import (
     with_unchecked_fields,
 )
 from ganger.interpreting.workloads.trimming.declaration import FieldContent, Fields, ReadKind, fields
+lazy from ganger.interpreting.workloads.read_kinds.field_selection import select_fields
 
 _WRAPPED: Final = "wrapped"
 _LABEL: Final = "workload.codeflare.dev/appwrapper"
@@ -153,9 +154,6 @@ class AppWrapperReader(GeneralReader):
         return {_WRAPPED: list(map(self._trim_component, components))} if isinstance(components, list) else {}
 
     def _trim_component(self, component: Any) -> dict[str, Any]:
-        # Slow to load, and seldom needed here.
-        from ganger.interpreting.workloads.read_kinds.field_selection import select_fields
-
         template, kind = _value_at_path(component, ".template"), _value_at_path(component, ".template.kind")
         group = str(_value_at_path(template, ".apiVersion")).rpartition("/")[0]
         if (reader := self._readers.get(f"{kind}.{group}")) is not None:

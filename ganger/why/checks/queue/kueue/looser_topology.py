@@ -11,6 +11,7 @@ from ganger.interpreting.findings.finding import Fix, Remedy
 from ganger.interpreting.quota.objects import KueuePodSet
 from ganger.interpreting.workloads.queues.kueue.reading import kueue_reading
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
+lazy from ganger.why.case.job_edits import template_edits
 
 
 def wider_topology_remedies(
@@ -85,8 +86,6 @@ def _edits_of_templates(
     queued: QueuedWorkload, sets: Sequence[KueuePodSet], change: Callable[[Manifest], None]
 ) -> tuple[Edit, ...]:
     """Return the edit of the Pod templates of `sets`; empty if the annotation is found in none."""
-    from ganger.why.case.job_edits import template_edits
-
     top, names = queued.top_level_part, {each.name for each in sets}
     if top is None or top.facts is None or queued.case.job.pods:
         return ()

@@ -21,6 +21,7 @@ from ganger.interpreting.workloads.read_kinds.kueue import RESOURCE_FLAVOR
 from ganger.interpreting.workloads.read_kinds.objects import find_manifest
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
 from ganger.why.checks.queue.kueue import remedies
+lazy from ganger.why.case.job_edits import fewer_pods_remedy, follow_up_step_clause, template_edits
 
 
 def lacking_resources(grade: FlavorGrade) -> list[ResourceGrade]:
@@ -200,8 +201,6 @@ def contradicted_labels(queued: QueuedWorkload, flavor: str) -> dict[str, tuple[
 
 def _select_flavor_remedies(queued: QueuedWorkload, flavor: str) -> Iterator[Remedy]:
     """Yield the remedy to select the nodes of `flavor`, if its quota is free."""
-    from ganger.why.case.job_edits import follow_up_step_clause, template_edits
-
     top, labels = queued.top_level_part, {k: v for k, (_, v) in contradicted_labels(queued, flavor).items()}
 
     def select(selector: Mapping[str, str]) -> dict[str, str]:
@@ -232,8 +231,6 @@ def _select_flavor_remedies(queued: QueuedWorkload, flavor: str) -> Iterator[Rem
 def _fewer_pods_remedies(
     queued: QueuedWorkload, short: Sequence[Sequence[ResourceGrade]]
 ) -> Iterator[Remedy]:
-    from ganger.why.case.job_edits import fewer_pods_remedy
-
     if queued.top_level_part is None or len(sets := queued.workload.pod_sets) != 1 or not short:
         return
     count = sets[0].count

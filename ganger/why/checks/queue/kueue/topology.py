@@ -20,6 +20,8 @@ from ganger.why.checks.check import Check
 from ganger.why.checks.queue.kueue.finding import kueue_finding
 from ganger.why.checks.queue.kueue.looser_topology import prefer_topology_remedy, wider_topology_remedies
 from ganger.why.checks.shortage.record import find_kueue_domain_shortage
+lazy from ganger.why.case.job_edits import fewer_pods_remedy
+lazy from ganger.why.checks.queue.kueue.closed_nodes import closed_node_clauses_and_remedy
 
 
 class KueueTopologyCheck(Check):
@@ -64,9 +66,6 @@ def _too_large_finding(queued: QueuedWorkload, pods: KueuePodSet) -> Finding | N
         return None  # an autoscaler may add nodes once the job has quota
     if not level and out.union(rooms) != set(names):
         return None  # a flavor without a topology may take them
-    from ganger.why.case.job_edits import fewer_pods_remedy
-    from ganger.why.checks.queue.kueue.closed_nodes import closed_node_clauses_and_remedy
-
     closed, remedies = closed_node_clauses_and_remedy(queued, pods, flavor)
     where = "the largest" if level else f"flavor {flavor}"
     summary = f"{_describe_need(queued, pods)}, and {where} {_fits(largest[flavor])} even when empty"
@@ -107,8 +106,6 @@ def _domain_shortage(queued: QueuedWorkload) -> NodeShortage | None:
 
 
 def _no_domain_room_finding(queued: QueuedWorkload) -> Finding:
-    from ganger.why.checks.queue.kueue.closed_nodes import closed_node_clauses_and_remedy
-
     shortage = _domain_shortage(queued)
     summary: Phrase = ("its pod sets do not fit together into the topology of their flavors",)
     clauses: list[Phrase] = []
