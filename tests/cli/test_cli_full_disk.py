@@ -27,7 +27,7 @@ def full_disk(free=100):
     before = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (free, before[1]))
     try:
-        with patch("sys.dont_write_bytecode", True):  # Python 3.11 would keep a cut-off .pyc file
+        with patch("sys.dont_write_bytecode", True):  # no .pyc file may be cut off
             yield
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, before)

@@ -119,7 +119,7 @@ def test_hypothesis_is_required_only_by_the_testing_extra(wheel: Path, names: se
     with zipfile.ZipFile(wheel) as opened:
         metadata = opened.read(name).decode()
     required = [line for line in metadata.splitlines() if "hypothesis" in line]
-    assert required == ['Requires-Dist: hypothesis>=6.135; extra == "testing"']
+    assert required == ['Requires-Dist: hypothesis>=6.179; extra == "testing"']
 
 
 @pytest.fixture(scope="module")
