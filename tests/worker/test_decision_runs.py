@@ -324,7 +324,7 @@ def test_runs_produce_same_log_as_single_commits(shared_store: Store) -> None:
                 for action in moves:
                     perform(action, at)
             _one_by_one(single.cluster)
-            _in_runs(together.cluster, data.draw(st.lists(st.integers(1, 4), max_size=3), "lengths"))
+            _in_runs(together.cluster, data.draw(st.lists(st.integers(1, 4), max_size=3), label="lengths"))
             assert together.lines() == single.lines()
             for at in (single, together):
                 Worker(at.cluster)._step_simulated_components()

@@ -67,7 +67,7 @@ def test_place_matches_naive_loop_for_interleaved_pod_shapes(
     turns = st.tuples(
         st.sampled_from(shapes), st.integers(1, 6), st.sampled_from(["keep", "forget", "reserve"])
     )
-    for shape, count, then in data.draw(st.lists(turns, max_size=20), "turns"):
+    for shape, count, then in data.draw(st.lists(turns, max_size=20), label="turns"):
         rows = place_pods(usage, shape, count)
         assert rows == place_one_by_one(plain, shape, count)
         for each in (usage, plain):
@@ -170,8 +170,8 @@ def test_place_within_topology_domain_matches_naive_loop(
 @given(st.booleans(), st.data())
 def test_caches_of_earlier_cycles_match_fresh_table_after_changes(huge: bool, data: st.DataObject) -> None:
     """A copy of a table has no cache from earlier cycles, so it serves as the reference."""
-    cluster = data.draw(clusters(huge=huge), "cluster")
-    others = data.draw(st.lists(clusters(huge=huge), max_size=2), "others")
+    cluster = data.draw(clusters(huge=huge), label="cluster")
+    others = data.draw(st.lists(clusters(huge=huge), max_size=2), label="others")
     table = cluster.table()
     shapes = [cluster.shape, *(other.shape for other in others)]
     bound: list[tuple[str, PodShape, Peer | None]] = []
@@ -180,7 +180,7 @@ def test_caches_of_earlier_cycles_match_fresh_table_after_changes(huge: bool, da
         st.integers(0, 6),
         st.sampled_from(["nothing", "bind", "end", "remove a node", "change a node"]),
     )
-    for shape, count, then in data.draw(st.lists(turns, min_size=2, max_size=12), "turns"):
+    for shape, count, then in data.draw(st.lists(turns, min_size=2, max_size=12), label="turns"):
         usage, fresh = table.usage_for_cycle(), table.copy().usage_for_cycle()
         assert cached_domain_values(usage, shape) == cached_domain_values(fresh, shape)
         rows = place_pods(usage, shape, count)

@@ -232,10 +232,10 @@ def test_single_node_score_and_capacity_match_vectorized_results(
     huge: bool, profile: Profile, data: st.DataObject
 ) -> None:
     """Also if capacity is reserved for other Pods."""
-    cluster = data.draw(clusters(huge=huge), "cluster")
+    cluster = data.draw(clusters(huge=huge), label="cluster")
     usage, shape = cluster.table().usage_for_cycle(profile), cluster.shape
     rows = range(len(usage))
-    for row in data.draw(st.lists(st.sampled_from(rows), max_size=4), "kept") if rows else ():
+    for row in data.draw(st.lists(st.sampled_from(rows), max_size=4), label="kept") if rows else ():
         usage.reserve(row, shape)
     assert [score_by_usage_at(usage, shape, row) for row in rows] == score_by_usage(usage, shape).tolist()
     capacity = usage.count_fitting_pods(shape, slice(None), 3).tolist()

@@ -115,8 +115,8 @@ def test_best_domain_weighs_placed_pod_count_against_utilization(
 def test_percent_used_of_domain_matches_reference_implementation(
     huge: bool, profile: Profile, data: st.DataObject
 ) -> None:
-    cluster = data.draw(clusters(huge=huge), "cluster")
-    lacking = data.draw(st.sets(st.sampled_from(["cpu", "memory"])), "lacking on every other node")
+    cluster = data.draw(clusters(huge=huge), label="cluster")
+    lacking = data.draw(st.sets(st.sampled_from(["cpu", "memory"])), label="lacking on every other node")
     nodes = [{**each, "status": {"allocatable": {**each["status"]["allocatable"]}}} for each in cluster.nodes]
     for resource in lacking:
         for each in nodes[::2]:
@@ -126,7 +126,7 @@ def test_percent_used_of_domain_matches_reference_implementation(
     some = st.lists(st.sampled_from([cluster.pod, *(other for _, other in cluster.bound)]), max_size=4)
     resources = [(resource.name, resource.weight) for resource in profile.resources]
     for number, zone in enumerate(usage.columns.domains(ZONE).names):
-        placed = data.draw(some, f"placed in {zone}")
+        placed = data.draw(some, label=f"placed in {zone}")
         there = [host for host in hosts if host.labels.get(ZONE) == zone]
         (found,) = domain_utilization(usage, ZONE, [number], taken_by(usage, placed)).tolist()
         assert found == most_allocated_score(there, placed, resources)
