@@ -6,8 +6,6 @@ two States has failed, and it does not need Hypothesis.
 
 import sys
 
-lazy from ganger.testing.differences import truncated_repr, unequal_parts
-
 
 def pytest_assertrepr_compare(op: str, left: object, right: object) -> list[str] | None:
     """Return the lines that explain a failed `left == right` of two States; None for any other assertion."""
@@ -16,6 +14,9 @@ def pytest_assertrepr_compare(op: str, left: object, right: object) -> list[str]
         return None
     if not (isinstance(left, module.State) and isinstance(right, module.State)):
         return None
+    # Not a lazy import: pytest reads each name of a plugin, which would load it.
+    from ganger.testing.differences import truncated_repr, unequal_parts
+
     differences = [
         f"{field}: {truncated_repr(first)} != {truncated_repr(second)}"
         for field, first, second in unequal_parts(left.contents(), right.contents())
