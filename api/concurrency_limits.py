@@ -160,7 +160,7 @@ def needs_past_state(request: Request) -> bool:
         or parameters.get("continue")
         or parameters.get("resourceVersionMatch") == "Exact"
     )
-    return request.method == "GET" and bool(past)
+    return request.method in ("GET", "HEAD") and bool(past)
 
 
 def has_disconnected(request: Request) -> bool:

@@ -109,7 +109,10 @@ class TimeLimitedConnection(SendLimitedConnection):
         return self.cycle.more_body and not going_on
 
     def _add_host_from_absolute_url(self) -> None:
-        """Add the host of a proxy-style URL (`http://host/path`) as a `Host` header, so it is checked."""
+        """Add the host of a proxy-style URL (`http://host/path`) as a `Host` header, so it is checked.
+
+        uvicorn refuses a request that then has two.
+        """
         host = self.url.partition(b"://")[2].partition(b"/")[0]
         if not self.url.startswith(b"/") and (b"host", host) not in self.headers:
             self.headers.append((b"host", host))

@@ -102,18 +102,24 @@ class AuthGuard:
         is_known = False
         for pattern, methods, path in self._routes:
             if path and (match := pattern.match(scope["path"])):
-                if scope["method"] in methods:
+                if _method_of_route(scope) in methods:
                     return path, match.groupdict()
                 is_known = True
         raise wrong_method_error() if is_known else UnknownPath()
 
     def _authorize(self, authority: Authority, request: Request, path: str) -> UserAccess:
         access = _authenticate_request(authority, request)
-        route = f"{'GET' if request.method == 'HEAD' else request.method} {path}"
+        route = f"{_method_of_route(request.scope)} {path}"
         if route not in self._rules:
             raise Forbidden(f"forbidden: there is no right for {route}")
         access.require_rights(*self._rules[route](request))
         return access
+
+
+def _method_of_route(scope: Scope) -> str:
+    """FastAPI answers HEAD with the route for GET."""
+    method: str = scope["method"]
+    return "GET" if method == "HEAD" else method
 
 
 def _authenticate_request(authority: Authority, request: Request) -> UserAccess:

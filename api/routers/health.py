@@ -1,4 +1,4 @@
-"""The routes of probes, by GET or HEAD, and the metrics."""
+"""The routes of probes, and the metrics."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -19,7 +19,6 @@ router = APIRouter(tags=["health"])
 _FAILED: Final = {"description": "The errors", "content": {"text/plain": {"schema": {"type": "string"}}}}
 
 
-@router.head("/livez", include_in_schema=False)
 @router.get("/livez", summary="Liveness", response_class=PlainTextResponse, responses={500: _FAILED})
 async def livez(request: Request, clusters: AllClusters) -> Response:
     """`ok`, or 500 and what needs a restart: a worker has ended, or the store was upgraded."""
@@ -29,8 +28,6 @@ async def livez(request: Request, clusters: AllClusters) -> Response:
     return _probe_response(request, failed, 500)
 
 
-@router.head("/readyz", include_in_schema=False)
-@router.head("/healthz", include_in_schema=False)
 @router.get("/readyz", summary="Readiness", response_class=PlainTextResponse, responses={503: _FAILED})
 @router.get(
     "/healthz",

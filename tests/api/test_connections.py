@@ -188,16 +188,17 @@ def test_oldest_idle_connection_is_closed_when_over_the_limit() -> None:
     [
         pytest.param(b"/path?a=http://b/c", [b"localhost"], id="a path"),
         pytest.param(b"http://localhost/path", [b"localhost"], id="the same"),
-        pytest.param(b"http://evil.example:80/path", [b"localhost", b"evil.example:80"], id="another"),
-        pytest.param(b"http://a@[::1]/", [b"localhost", b"a@[::1]"], id="odd"),
+        pytest.param(b"http://evil.example:80/path", [], id="another"),
+        pytest.param(b"http://a@[::1]/", [], id="odd"),
     ],
 )
-def test_differing_host_in_absolute_url_is_added_as_a_host_header(target: bytes, hosts: list[bytes]) -> None:
+def test_request_whose_url_and_header_name_two_hosts_is_refused(target: bytes, hosts: list[bytes]) -> None:
     async def play() -> list[bytes]:
         clients = Clients()
-        connection, _ = clients.connect()
+        connection, wire = clients.connect()
         connection.data_received(b"GET %b HTTP/1.1\r\nHost: localhost\r\n\r\n" % target)
         await settled()
+        assert wire.written.startswith(b"HTTP/1.1 400") == (not hosts)
         return clients.hosts
 
     assert asyncio.run(play()) == hosts

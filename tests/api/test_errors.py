@@ -69,7 +69,7 @@ def test_request_for_another_api_version_names_the_served_versions(
 
 
 def test_405_response_lists_valid_methods_in_the_allow_header(api: Api) -> None:
-    assert api.client.patch(f"{GANGER_V1}/queue").headers["allow"] == "GET"
+    assert api.client.patch(f"{GANGER_V1}/queue").headers["allow"] == "GET, HEAD"
 
 
 @pytest.mark.slow(one_in=2)

@@ -41,7 +41,8 @@ async def _serving(most, send_buffer=4096):
         client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
         client.setblocking(False)
         await loop.sock_connect(client, listener.getsockname())
-        await loop.sock_sendall(client, f"GET {path} HTTP/1.1\r\nConnection: close\r\n\r\n".encode())
+        request = f"GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
+        await loop.sock_sendall(client, request.encode())
         await loop.sock_recv(client, 1)
         return client
 

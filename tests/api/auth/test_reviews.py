@@ -69,7 +69,6 @@ def kubernetes(api: Api, tmp_path: Path) -> Iterator[ScriptedApiServer]:
         ),
         (f"POST {GANGER_V1}/whatif", "verb=create resource=pods subresource=whatif"),
         (f"GET {GANGER_V1}/log/3", f"verb=get path={GANGER_V1}/log"),
-        (f"GET {GANGER_V1}/state%0A", f"verb=get path={GANGER_V1}/state"),
         (f"PUT {GANGER_V1}/config", f"verb=put path={GANGER_V1}/config"),
     ],
 )
@@ -82,6 +81,17 @@ def test_each_request_sends_the_matching_subject_access_review(
     field = "nonResourceAttributes" if "path=" in attributes else "resourceAttributes"
     assert token == {"token": token_of("ada")}
     assert right == {"user": "ada", **ADA, field: dict(each.split("=") for each in attributes.split())}
+
+
+def test_head_needs_the_right_of_get(api: Api, kubernetes: ScriptedApiServer) -> None:
+    kubernetes.answer(ACCESS_REVIEWS, _review_reply(allowed=False))
+    assert api.client.head(f"{GANGER_V1}/state").status_code == 403
+    right = json.loads(kubernetes.requests[-1].body)["spec"]
+    assert right["nonResourceAttributes"] == {"verb": "get", "path": f"{GANGER_V1}/state"}
+
+
+def test_a_line_break_after_a_path_does_not_get_past_the_review(api: Api) -> None:
+    assert api.refused("GET", f"{GANGER_V1}/state%0A")[0] == 404
 
 
 @pytest.mark.parametrize(
