@@ -19,10 +19,10 @@ from support.stores.drafts import drafts
 
 @pytest.fixture
 def volume(tmp_path):
-    """A file system of 4 MiB, in a mount namespace that ends with its process."""
+    """A file system of 16 MiB, in a mount namespace that ends with its process."""
     if sys.platform != "linux":
         pytest.skip("only Linux has mount namespaces")
-    mount = 'mount -t tmpfs -o size=4m volume "$0" && echo mounted && read line'
+    mount = 'mount -t tmpfs -o size=16m volume "$0" && echo mounted && read line'
     words = ["unshare", "--map-root-user", "--mount", "sh", "-c", mount, tmp_path]
     with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
         if not holder.stdout.readline():
@@ -37,12 +37,12 @@ def volume(tmp_path):
         ]
 
 
-def churn(server, most):
+def churn(server, most, size=10_000):
     """Create and delete large Nodes until a write fails; return the last status."""
     for number in range(most):
         name = f"n{number}-{os.urandom(4).hex()}"
         manifest = node(name)
-        manifest["metadata"]["annotations"] = {"filler": os.urandom(10_000).hex()}
+        manifest["metadata"]["annotations"] = {"filler": os.urandom(size).hex()}
         for reply in (server.client.post(NODES, json=manifest), server.client.delete(f"{NODES}/{name}")):
             if reply.is_error:
                 return reply.status_code
@@ -63,9 +63,9 @@ def test_a_prune_works_on_a_full_volume(volume, tmp_path, filler):
     with serving(tmp_path, through=volume) as server:
         if filler == "the store":
             for _ in range(2):
-                assert churn(server, 1000) == 503
+                assert churn(server, 1000, size=40_000) == 503
                 run("truncate", "--size=0", "ganger.db-reserve")  # as a prune does first
-                assert churn(server, 1000) == 503
+                assert churn(server, 1000, size=40_000) == 503
                 prune()
                 assert churn(server, 20) == 200
         else:
@@ -109,8 +109,8 @@ def test_a_store_warns_once_when_a_fifth_of_its_capacity_is_left(store, caplog):
 
 @pytest.mark.slow
 def test_a_server_on_a_volume_that_is_nearly_full_warns_and_shows_it_in_metrics(volume, tmp_path):
-    subprocess.run([*volume, "fallocate", "--length=3MiB", "filler"], check=True)
+    subprocess.run([*volume, "fallocate", "--length=15MiB", "filler"], check=True)
     with serving(tmp_path, through=volume) as server:
         metrics = server.client.get("/metrics").text
-    assert 'ganger_store_capacity_bytes{cluster="default"} 4.194304e+06' in metrics
+    assert 'ganger_store_capacity_bytes{cluster="default"} 1.6777216e+07' in metrics
     assert any("MB left" in line for line in server.told)
