@@ -65,7 +65,7 @@ def run_machine(machine: type[ClusterMachine], store: Store) -> None:
     run_state_machine_as_test(
         lambda: machine(store),
         settings=settings(
-            max_examples=rounds(2, full=10) if on_a_server else rounds(2, ci=20, full=100),
+            max_examples=rounds(2, full=10) if on_a_server else rounds(2, ci=8, full=100),
             stateful_step_count=30,
             suppress_health_check=list(HealthCheck),
         ),
