@@ -125,11 +125,19 @@ class PeriodWaits:
         return True
 
     def waits(self) -> list[StoryWait]:
-        told = {index: wait for index, wait in self._of_periods.items() if wait.is_worth_telling}
+        told = {
+            index: wait
+            for index, wait in self._of_periods.items()
+            if wait.is_worth_telling and not self._is_told_as_side_wait(wait.period)
+        }
         for index, wait in told.items():
             self._find_end(wait, index)
             wait.previous, wait.following = told.get(index - 1), told.get(index + 1)
         return list(told.values())
+
+    def _is_told_as_side_wait(self, period: Period) -> bool:
+        """`take_refusal` leaves the rejections of a period without length to `SideWaits`."""
+        return bool(period.rejections) and not self._job.length(period)
 
     def _index_of_period(self, run: EventRun) -> int:
         """Another program can report a cause a moment before the log shows the wait."""

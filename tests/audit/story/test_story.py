@@ -6,7 +6,7 @@ from contextlib import closing
 
 import msgspec
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from ganger.audit.story.story import build_story_page
@@ -254,6 +254,7 @@ ACTIONS = st.one_of(
 
 @pytest.mark.slow
 @given(st.lists(st.tuples(ACTIONS, st.sampled_from([0, 1, 45])), min_size=8, max_size=25))
+@example(actions=[(("delete", POD, "b"), 45), (("apply", member("b")), 0)]).via("a rejection at the end")
 def test_counts_and_durations_in_story_match_logged_events(tmp_path_factory, actions):
     with closing(open_store(str(tmp_path_factory.mktemp("story") / "s.db"), create=True)) as store:
         world = World(store)
@@ -283,7 +284,7 @@ def test_counts_and_durations_in_story_match_logged_events(tmp_path_factory, act
 def _check_pod_counts(items, own):
     logged = Counter(type(each.payload).__name__ for each in own)
     for name in ("PodAdded", "PodBound", "PodEvicted", "PodDeleted"):
-        rows = [each for each in items if each.type == name]
+        rows = [each for each in items if each.type == name and each.count]  # else another job's event
         for row in rows:
             number = re.match(r"(\d+) Pods", row.text)
             assert row.count == (int(number[1]) if number else 1), row.text
