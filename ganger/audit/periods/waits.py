@@ -346,6 +346,9 @@ class _Follower:
             if found is not None and found.code == Code.SCHEDULING_MINIMUM and not self._wait.is_over:
                 parts[-1].recount = found
             return
+        fits_now = found is not None and found.code == Code.SCHEDULING_FITS_NOW
+        if parts and fits_now and not self._sweep.cluster.state.is_observe_only:
+            return  # ganger's backoff of a few seconds belongs to the cause of the rejection
         if parts and self._is_in_burst_of_cause(turn):  # that cause did not outlast its burst
             turn, self._search = parts.pop().first, None
             if parts and is_same_cause(parts[-1].examination, found):

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from ganger.domain.errors import PluginError
 from ganger.domain.events import GroupAttempted
 from ganger.domain.kube.kinds import kind_named
-from ganger.domain.queue.queue import LastOutcome
+from ganger.domain.queue.queue import Lane, LastOutcome
 from ganger.explaining.analysis import Analysis
 from ganger.explaining.detail_levels import add_repeated_details
 from ganger.explaining.explain import explain
@@ -84,7 +84,8 @@ class SchedulingUnit(PendingPods):
                 self.entity.verdict is LastOutcome.UNTRIED
                 or self.logged_analysis.verdict is VerdictKind.PENDING
             )
-            return SchedulingState.UNTRIED if is_new else SchedulingState.REFUSED
+            is_due = is_new or self.fits_since_rejection
+            return SchedulingState.UNTRIED if is_due else SchedulingState.REFUSED
         if self.reported.has_only_scheduling_gates or self.reported.missing_resource_claim_gate is not None:
             return SchedulingState.GATED
         if self.dry_run.opinion is not None and not self.dry_run.opinion.refuses:
@@ -158,15 +159,29 @@ class SchedulingUnit(PendingPods):
             return None
         return self._retry_if_rejected()
 
+    @cached_property
+    def fits_since_rejection(self) -> bool:
+        """Whether ganger has rejected the unit, but would bind it now, and only waits out its backoff."""
+        entity, queue = self.entity, self.state.queue
+        if entity is None or self.is_fork or queue.lane_of(entity, self.now) is not Lane.BACKOFF:
+            return False
+        is_changed = queue.last_wake_position(entity) > entity.snapshot
+        return is_changed and self._retry is not None and self._retry.outcome == "scheduled"
+
     def _retry_if_rejected(self) -> GroupAttempted | None:
+        attempt = self._retry
+        return attempt if attempt is not None and attempt.outcome == "unschedulable" else None
+
+    @cached_property
+    def _retry(self) -> GroupAttempted | None:
+        """Return the attempt that a rejected unit would have on the current state."""
         entity = self.entity
         if entity is None or entity.gate is not None or entity.verdict is not LastOutcome.REJECTED:
             return None
         try:
-            attempt = self.trial.decide(entity).attempt
+            return self.trial.decide(entity).attempt
         except PluginError:
             return None  # the search for remedies reports it
-        return attempt if attempt.outcome == "unschedulable" else None
 
     @property
     def analysis(self) -> Analysis:

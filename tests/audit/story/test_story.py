@@ -240,6 +240,15 @@ def test_a_wait_whose_beginning_was_pruned_is_one_wait(world):
     assert "The log has only some of the events before" in summary
 
 
+def test_a_gang_that_fits_during_its_backoff_is_not_said_to_lack_room(world):
+    world.apply(node("n", cpu="2"), pod("r1", cpu="1"), wait=1)
+    world.apply(group("g", 2), member("a"), member("b"))
+    world.delete(POD, "r1")
+    story = world.story()
+    assert story.summary.startswith("is waiting: it fits now, but ganger has not tried it again")
+    assert [period.cause.code for period in story.life.periods] == ["scheduling.resources"]
+
+
 MEMBERS, RIVALS = st.sampled_from("abc"), st.sampled_from(["r1", "r2", "r3"])
 ACTIONS = st.one_of(
     st.lists(MEMBERS, min_size=1, unique=True).map(lambda names: ("apply", *map(member, names))),

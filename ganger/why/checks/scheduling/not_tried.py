@@ -14,6 +14,7 @@ from ganger.domain.queue.queue import OWN_PLUGIN, Lane
 from ganger.explaining.analysis import RootCause
 from ganger.explaining.misfits.devices import missing_claim_obstacles
 from ganger.interpreting.describing.figures.causes import CauseKind
+from ganger.interpreting.describing.figures.verdicts import FITS_NOW
 from ganger.interpreting.describing.next_try import (
     describe_min_count_shortfall,
     describe_minimum_and_count,
@@ -70,6 +71,7 @@ class NotAttemptedCheck(Check):
         Code.SCHEDULING_MISSING_CLAIM,
         "scheduling.refusedTopology",
         "scheduling.inLine",
+        Code.SCHEDULING_FITS_NOW,
     )
 
     def run(self, case: Case) -> Iterator[Finding]:
@@ -81,10 +83,14 @@ class NotAttemptedCheck(Check):
         if unit.scheduling_state is SchedulingState.GATED:
             yield _why_not_attempted_finding(case, unit)
         elif unit.scheduling_state is SchedulingState.UNTRIED and unit.entity is not None:
+            code, summary = "scheduling.inLine", "the scheduler has not tried it yet"
+            if unit.fits_since_rejection:
+                code = Code.SCHEDULING_FITS_NOW
+                summary = f"{FITS_NOW}, but ganger has not tried it again since rejecting it"
             yield Finding(
-                code="scheduling.inLine",
+                code=code,
                 status=Effect.WAITS,
-                summary=("the scheduler has not tried it yet",),
+                summary=(summary,),
                 clauses=((describe_next_attempt(case.state, unit.entity, case.now),),),
             )
         elif unit.scheduling_state is SchedulingState.DONE and not case.job.parts and not case.job.pods:
