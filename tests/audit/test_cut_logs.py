@@ -144,7 +144,7 @@ def assert_stays(cut, whole):
             assert whole[key] == told, key
 
 
-@settings(max_examples=rounds(10, ci=20, full=1_000), deadline=None)
+@settings(max_examples=rounds(10, ci=60, full=1_000), deadline=None)
 @given(st.sampled_from([Simulated, Observed]), st.lists(STEPS, min_size=4, max_size=14), st.floats(0, 1))
 @example(kind=Simulated, steps=[*ENDLESS_LATECOMER, Step("end")], share=0.6)
 @example(kind=Observed, steps=[*ENDLESS_LATECOMER, Step("end")], share=0.7)
