@@ -49,6 +49,9 @@ STEPS = st.builds(
 ENDLESS_LATECOMER = [Step("rival"), Step("single", cpu=4), Step("verdict"), Step("rival", flag=True)]
 LATE_MEMBER = [Step("node"), Step("member", seconds=0), Step("node"), Step("rival"), Step("member")]
 REJECTED_AT_ONCE = [Step("rival", seconds=0), Step("member", cpu=1, seconds=0), Step("member", seconds=0)]
+REJECTED_FOR_ROOM = [Step("rival", cpu=4), Step("member"), Step("member", seconds=0)]
+CORDON = Step("node", flag=True, seconds=0)
+LATER = [Step("verdict"), Step("single")]
 LATE_CAUSE = [Step("single"), Step("verdict"), Step("node"), Step("rival", cpu=4), Step("verdict", flag=True)]
 
 
@@ -151,6 +154,8 @@ def assert_stays(cut, whole):
 @example(kind=Observed, steps=[*LATE_CAUSE, Step("node", "n2")], share=0.5)
 @example(kind=Observed, steps=[*LATE_MEMBER, Step("rival"), Step("rival", cpu=4), Step("rival")], share=0.8)
 @example(kind=Simulated, steps=[*REJECTED_AT_ONCE, Step("node", "n2")], share=0.75)
+@example(kind=Simulated, steps=[*REJECTED_FOR_ROOM, CORDON, *LATER], share=1)
+@example(kind=Simulated, steps=[*REJECTED_FOR_ROOM, CORDON, Step("end", seconds=1), *LATER], share=1)
 def test_later_events_change_no_finding(tmp_path_factory, kind, steps, share):
     with closing(open_new_store(tmp_path_factory.mktemp("cut") / "log.db")) as store:
         world = kind(store)

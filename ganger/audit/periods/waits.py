@@ -6,8 +6,10 @@ a cause passes, so these are turns, too:
 - an event of a Pod that comes or goes, if it can reach the present cause (`exposure.py`);
 - the end of a usual delay, if the cause is one that passes with time.
 
-The turns of one burst share an examination: at its last rejection, or else at its end. If a turn of
-another job has changed nothing, the next such turn is put off until `CALM_US` have passed. After
+The turns of one burst share an examination: at its last rejection, or else at its end. But an attempt of
+ganger's scheduler ends its burst, so that it is never explained by what came after it.
+
+If a turn of another job has changed nothing, the next such turn is put off until `CALM_US` have passed. After
 `MAX_EXAMINATIONS`, the examinations move apart, so that their number grows only with the logarithm of the
 wait's length. The same holds after `MAX_FOLLOWED_EVENTS`, from where other jobs are not followed.
 """
@@ -349,7 +351,8 @@ class _Follower:
         fits_now = found is not None and found.code == Code.SCHEDULING_FITS_NOW
         if parts and fits_now and not self._sweep.cluster.state.is_observe_only:
             return  # ganger's backoff of a few seconds belongs to the cause of the rejection
-        if parts and self._is_in_burst_of_cause(turn):  # that cause did not outlast its burst
+        if parts and self._is_in_burst_of_cause(turn) and not self._has_attempt_before(turn):
+            # That cause did not outlast its burst.
             turn, self._search = parts.pop().first, None
             if parts and is_same_cause(parts[-1].examination, found):
                 return
@@ -358,6 +361,17 @@ class _Follower:
         bookmarks = self._wait.bookmarks
         is_ahead = bookmarks is not None and not bookmarks.is_final(turn)
         parts.append(WaitPart(turn, found, is_sketch=is_ahead and bool(parts)))
+
+    def _has_attempt_before(self, turn: Moment) -> bool:
+        """Whether ganger's scheduler has rejected the job in the last part, before a turn.
+
+        An attempt cannot have failed for a cause that came later. Another scheduler's verdict can, since
+        a recorder may see it before the change that led to it.
+        """
+        if self._sweep.cluster.state.is_observe_only:
+            return False
+        own = self._wait.turns.events_in(self.parts[-1].first.position - 1, turn.position - 1)
+        return any(event.reasons is not None for event in own)
 
     def _end_search(self, until: int) -> None:
         if self._search is not None:
@@ -419,12 +433,13 @@ class _Follower:
         settled = turn.now + BURST_US
         end = min(max(self._sweep.times.position_at(settled), turn.position), wait.last)
         own = (each for each in wait.turns.events_in(turn.position - 1, end) if each.at >= settled - BURST_US)
-        rejection = max((each.position for each in own if each.reasons is not None), default=None)
-        if self._is_repair(turn, settled, is_rejected=rejection is not None):
+        rejections = [each.position for each in own if each.reasons is not None]
+        if self._is_repair(turn, settled, is_rejected=bool(rejections)):
             return None
-        if rejection is not None:
-            end = end_of_decision(self._log, rejection)
-        if self._sweep.cluster.state.is_observe_only and end != wait.last:
+        is_recorded = self._sweep.cluster.state.is_observe_only
+        if rejections:  # for the reason, see `_has_attempt_before`
+            end = end_of_decision(self._log, rejections[-1] if is_recorded else rejections[0])
+        if is_recorded and end != wait.last:
             end = min(max(end, self._lists.end_at(self._time_of(turn.position))), wait.last)
         return _Appointment(end, turn)
 
