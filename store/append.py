@@ -6,7 +6,7 @@ from typing import NamedTuple, Protocol
 
 import msgspec
 
-from ganger.domain.errors import PositionConflict
+from ganger.domain.errors import GangerError, PositionConflict
 from ganger.domain.events.envelope import Draft, Envelope, encode_line, is_utf8_encodable
 from ganger.domain.events.hash_chain import chained_hash
 from ganger.store.chain import LogHead, StoredEvent
@@ -67,6 +67,13 @@ class Appended(NamedTuple):
     last: int
     head_hash: bytes
     replayed: bool = False
+
+
+AppendOutcome = Appended | GangerError
+"""The result of one of several batches."""
+
+OutcomeCheck = Callable[[Sequence[AppendOutcome]], None]
+"""Called with the results of all batches before they are durable; raises an error to cancel them."""
 
 
 class StreamHistory(Protocol):
@@ -222,6 +229,14 @@ class PendingAppends(PendingRows):
             self._events.append((stream_id, position, draft.type, at, line, chain_hash))
             objects = self._index_subjects(position, draft.subjects, objects)
         self.head = head.with_head(position=position, chain_hash=chain_hash, at_us=at, objects=objects)
+
+
+def append_or_return_error(pending: PendingAppends, batch: EventBatch) -> AppendOutcome:
+    """Return a refusal as a result, so that it does not cancel the other batches of the transaction."""
+    try:
+        return pending.append(batch)
+    except GangerError as refusal:
+        return refusal
 
 
 def hash_drafts(drafts: Sequence[Draft]) -> bytes:

@@ -8,17 +8,18 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 
 from ganger.domain.errors import PositionConflict
-from ganger.store.append import EventBatch, PendingAppends
+from ganger.store.append import (
+    AppendOutcome,
+    EventBatch,
+    OutcomeCheck,
+    PendingAppends,
+    append_or_return_error,
+)
+from ganger.store.appending_log import ExtraWrite
 from ganger.store.chain import LogHead, StoredEvent
 from ganger.store.continued_log import ContinuedLog
 from ganger.store.errors import StoreError
-from ganger.store.log import (
-    AppendOutcome,
-    EventLog,
-    ExtraWrite,
-    OutcomeCheck,
-    append_or_return_error,
-)
+from ganger.store.log import EventLog
 from ganger.store.rows import IdempotentAppend, StreamRow
 from ganger.store.snapshots import LoadedSnapshot, Snapshot, Snapshots
 

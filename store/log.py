@@ -1,15 +1,15 @@
 """The event log of one stream: append, read, history by subject.
 
 A *stream* is the log of one cluster, and its *head* is its newest event. A *subject* names an object that an
-event concerns, such as `Pod/default/a`. Begin with `append`, `_append_locked` and `read`.
+event concerns, such as `Pod/default/a`. This file has the reads; begin with `read`. The appends are in
+`appending_log.py`.
 
 The ways to read differ at a damaged event. `read` raises DamagedEvent, and `scan` yields the damage in place
 of the event. `history` and `search_positions` raise it, too, but skip it in a block of `skipping_damage`.
 
-An append is one transaction, which moves the stream's head. Either it locks the stream first, or it is a
-single statement that does nothing if the head has moved. So positions have no gaps, and an event never
-changes once it is committed. A read therefore needs no lock, and can use a transaction for each page. Only
-two things take events away: a prune removes the oldest, and a store that goes back loses the newest.
+Positions have no gaps, and an event never changes once it is committed. A read therefore needs no lock, and
+can use a transaction for each page. Only two things take events away: a prune removes the oldest, and a store
+that goes back loses the newest.
 
 A long question reads the same events many times. So reads go through `memory_of(self)`, which is given the
 function that queries the store. Unless the thread is in a block of `remembering_reads`, it only calls that.
@@ -18,39 +18,27 @@ All questions import this module, also those about a file, whose log stays in me
 SQLAlchemy: it gets its statements from its store.
 """
 
-import threading
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
+from contextlib import contextmanager
 from copy import copy
-from functools import cached_property, partial, reduce
+from functools import reduce
 from itertools import chain
-from typing import Final, NamedTuple, Self
+from typing import Final, Self
 
 lazy from sqlalchemy import Connection
 
-from ganger.domain.errors import Expired, GangerError, PositionConflict
-from ganger.domain.events.envelope import Draft
+from ganger.domain.errors import Expired
 from ganger.domain.events.hash_chain import GENESIS, chained_hash
-from ganger.store.append import Appended, EventBatch, Guard, PendingAppends
+from ganger.store.appending_log import AppendingLog
 from ganger.store.beginnings import WRONG_START_HASH, LogStart, LogStartWithEvents
 from ganger.store.chain import CheckedEvent, LogHead, StoredEvent
-from ganger.store.errors import (
-    ConnectionLost,
-    DamagedEvent,
-    MarkedAsDamaged,
-    StoreError,
-    StoreRemoved,
-    StoreWentBack,
-)
+from ganger.store.errors import DamagedEvent, StoreRemoved
 from ganger.store.page_size import split_into_pages
 from ganger.store.read_memory import memory_of
-from ganger.store.rows import IdempotentAppend, StreamRow
 from ganger.store.seen_head import RewindDetector
 from ganger.store.skipped_damage import skip_or_raise
 lazy from ganger.store.damage_marks import DamageMark
-lazy from ganger.store.engine import Store
-lazy from ganger.store.stream_reader import StreamReader
 
 ATTEMPT: Final = "GroupAttempted"
 PLACEMENT: Final = "PodPlaced"
@@ -69,31 +57,8 @@ _FIRST_HISTORY_PAGE: Final = 128
 MAX_POSITION: Final = 2**63 - 1
 """A position that no log reaches, the largest that a database supports."""
 
-MAX_CACHED_IDS: Final = 1 << 15
-"""The most object ids in the cache, also of deleted objects: about 5 MB. Beyond that, it is cleared."""
 
-AppendOutcome = Appended | GangerError
-"""The result of one of several batches."""
-
-_PendingWrite = tuple[StreamRow, list[AppendOutcome]]
-"""The head after an append, and the results of its batches if it succeeds."""
-
-OutcomeCheck = Callable[[Sequence[AppendOutcome]], None]
-"""Called with the results of all batches before they are durable; raises an error to cancel them."""
-
-ExtraWrite = Callable[["Connection"], None]
-"""Writes more rows in the transaction of an append, while the stream is locked; raises an error to cancel."""
-
-
-class _HeldLock(NamedTuple):
-    """The open transaction in which a thread has locked the stream for its next append."""
-
-    transaction: ExitStack
-    connection: "Connection"  # noqa: UP037 - or the class would load it
-    head: StreamRow
-
-
-class EventLog:
+class EventLog(AppendingLog):
     """The append-only event log of one stream, which need not exist yet. Thread-safe.
 
     Every read checks the hashes of its events, and raises DamagedEvent when it reaches a damaged one.
@@ -102,33 +67,8 @@ class EventLog:
     this object has already seen.
     """
 
-    _is_followed = False
     on_read: Callable[[StoredEvent], None] | None = None
     """Gets each event that is read, before the reader does. A scan does not call it."""
-
-    def __init__(self, store: Store, stream: str, *, is_followed: bool = False) -> None:
-        self.store = store
-        self._is_followed = is_followed
-        self._init_stream_state(stream)
-
-    def _init_stream_state(self, stream: str) -> None:
-        self.stream = stream
-        self.seen = RewindDetector(stream)
-        self._appending = threading.RLock()
-        """Guards the fields below."""
-        self._writing: _PendingWrite | None = None
-        """What the running append has sent, to find out after a lost connection whether it was committed."""
-        self._held: _HeldLock | None = None
-        self._head: StreamRow | None = None
-        """The head after this object's last append. It may be outdated, so a write that uses it checks it."""
-        self._object_ids: dict[str, int] = {}
-        """A cache of the numbers under which the index has the subjects."""
-        self._forgotten = 0
-        """How many ids prunes had deleted (`StreamRow.forgotten`) when that cache was begun."""
-
-    @cached_property
-    def _reader(self) -> StreamReader:
-        return self.store.stream_reader(self.stream)
 
     @contextmanager
     def consistent_view(self) -> Iterator[Self]:
@@ -159,90 +99,6 @@ class EventLog:
     def read_harm(self) -> str | None:
         """Return the fault for which the log refuses writes, or None."""
         return self.read_damage_mark().harm
-
-    def append(
-        self,
-        drafts: Sequence[Draft],
-        *,
-        at: int,
-        expected: int | None = None,
-        idempotency_key: str | None = None,
-        epoch: int | None = None,
-        guard: Guard | None = None,
-        snapshot_position: int | None = None,
-    ) -> Appended:
-        """Append `drafts` as one batch, all or nothing, durable on return.
-
-        Nothing is appended unless all given conditions hold: the head is `expected` (else PositionConflict);
-        the lease has `epoch` (StaleEpoch); `guard` accepts the events after `snapshot_position`
-        (CommitConflict). If the key was used before, the first result is returned, or IdempotencyMismatch
-        raised if it was for other events.
-        """
-        batch = EventBatch(
-            drafts=drafts,
-            at=at,
-            expected=expected,
-            idempotency_key=idempotency_key,
-            epoch=epoch,
-            guard=guard,
-            snapshot_position=snapshot_position,
-        )
-        (outcome,) = self.append_all([batch])
-        if isinstance(outcome, GangerError):
-            raise outcome
-        return outcome
-
-    def append_all(
-        self,
-        batches: Sequence[EventBatch],
-        *,
-        expected: int | None = None,
-        check: OutcomeCheck | None = None,
-        alongside: ExtraWrite | None = None,
-    ) -> list[AppendOutcome]:
-        """Append independent batches in one transaction; each gets its own result or error.
-
-        A refused batch does not affect the others. Raises PositionConflict if the head is not `expected`.
-        Raises StoreError if the transaction fails: then nothing is appended, except that after ConnectionLost
-        this is unknown. An error raised by `check` cancels the transaction; after a lost connection `check`
-        may be called again.
-        """
-        with self._appending:
-            self._writing = None
-            try:
-                outcomes = None
-                # The callbacks must run before the commit, and a single statement commits at once.
-                if check is None and alongside is None and self._held is None:
-                    outcomes = self._try_append_without_lock(batches, expected)
-                if outcomes is None:
-                    outcomes = self._append_locked(batches, expected, check, alongside)
-            except ConnectionLost:
-                self._head = None
-                outcomes = self._retry_lost_append(batches, expected, check, alongside)
-            except BaseException:
-                self._head = None  # it may be outdated, so the next append reads it under the lock
-                raise
-        newest = 0
-        for outcome in outcomes:
-            if isinstance(outcome, Appended) and outcome.last > newest:
-                newest = outcome.last
-        if newest:  # 0 if the log has refused all batches
-            self.store.change_feed.announce_append(self.stream, newest)
-        return outcomes
-
-    @contextmanager
-    def locked_until_append(self) -> Iterator[None]:
-        """Make other processes wait until this thread's next append has committed, or the block has ended.
-
-        Until then, the thread reads on the connection of the lock, and cannot write anything else.
-        """
-        with ExitStack() as transaction:  # the append closes it
-            transaction.enter_context(self._appending)
-            connection, head = transaction.enter_context(self._lock_stream())
-            transaction.enter_context(self.store.reading_on(connection))
-            self._held = _HeldLock(transaction, connection, head)
-            transaction.callback(setattr, self, "_held", None)
-            yield
 
     def read(self, after: int = 0, until: int | None = None) -> Iterator[StoredEvent]:
         """Yield the events in a range of positions, in order; by default from the first to the newest.
@@ -484,103 +340,6 @@ class EventLog:
         with self.store.read_transaction() as connection:
             return self._reader.position_at(connection, at)
 
-    def _try_append_without_lock(
-        self, batches: Sequence[EventBatch], expected: int | None
-    ) -> list[AppendOutcome] | None:
-        """Append optimistically at the cached head; None, with nothing written, if a lock is needed.
-
-        This fast path takes one round trip to PostgreSQL. It never raises a conflict, since the cached head
-        may be outdated: all doubtful cases are left to `_append_locked`.
-        """
-        limit = self.store.backend.unlocked_limit
-        if not limit or self._head is None:
-            return None
-        if expected is not None and expected != self._head.position:
-            return None
-        if self.seen.loss is not None:  # the store went back, for which `_append_locked` raises the error
-            return None
-        if self.seen.head.position > self._head.position:  # a read has shown that the cached head is outdated
-            return None
-        if sum(len(batch.drafts) for batch in batches) > limit:
-            return None
-        look_up = self.store.unchecked_read_transaction  # the write checks that no later release is needed
-        pending, outcomes = self._prepare_rows_and_outcomes(self._head, batches, look_up)
-        if not pending:  # without a write, nothing would confirm the head on which these outcomes rest
-            return None
-        self._writing = pending.head, outcomes
-        if not self.store.write_if_head_unchanged(pending.to_rows()):
-            return None
-        self._cache_head_and_ids(pending)
-        return outcomes
-
-    def _append_locked(
-        self,
-        batches: Sequence[EventBatch],
-        expected: int | None,
-        check: OutcomeCheck | None,
-        alongside: ExtraWrite | None,
-        *,
-        lost: _PendingWrite | None = None,
-    ) -> list[AppendOutcome]:
-        """Append under the stream's lock, and return each batch's outcome.
-
-        `lost` is an earlier try whose connection broke. If that try did commit, its outcomes are returned.
-        """
-        with self._lock_stream() as (connection, head):
-            if lost is not None:
-                last, outcomes = lost
-                # A hash covers all events up to its own, so it shows that the whole append is there.
-                if self._reader.hash_at(connection, last.position) == last.hash:
-                    return outcomes
-            if head.damage is not None:
-                raise MarkedAsDamaged(self.stream, head.damage)
-            if expected is not None and expected != head.position:
-                raise PositionConflict(self.stream, expected=expected, head=head.position)
-            pending, outcomes = self._prepare_rows_and_outcomes(
-                head, batches, lambda: nullcontext(connection)
-            )
-            if pending:
-                self._writing = pending.head, outcomes
-                self.store.backend.write_rows(connection, pending.to_rows())
-            else:
-                self.store.require_not_upgraded(connection)  # `write_rows` would have checked it
-            if check is not None:
-                check(outcomes)
-            if alongside is not None:
-                alongside(connection)
-        self._cache_head_and_ids(pending)
-        return outcomes
-
-    def _retry_lost_append(
-        self,
-        batches: Sequence[EventBatch],
-        expected: int | None,
-        check: OutcomeCheck | None,
-        alongside: ExtraWrite | None,
-    ) -> list[AppendOutcome]:
-        """Retry an append whose connection was lost, unless it was committed.
-
-        The stream can be locked once the lost transaction has ended, and the hash of its last event shows the
-        result. If the server starts the lost statement later, it finds another head and writes nothing.
-        """
-        try:
-            return self._append_locked(batches, expected, check, alongside, lost=self._writing)
-        except StoreError as error:
-            if self._writing is None or isinstance(error, StoreWentBack):
-                raise
-            # Rows were sent, and it is still unknown whether they were committed.
-            raise ConnectionLost(
-                f"{error}; check whether the change was made before you try again"
-            ) from error
-
-    def _check_not_rewound(self, connection: Connection, seen: LogHead, stored: LogHead) -> None:
-        if not self._is_followed:
-            return
-        if stored == seen:  # nothing is missing now, but a loss that was noticed earlier is final
-            self.seen.raise_if_rewound()
-        else:
-            self.seen.check_not_rewound(seen, stored, partial(self._reader.hash_at, connection))
-
     @contextmanager
     def _translate_store_removal(self) -> Iterator[None]:
         """Treat a store that was removed as one that went back: it has lost all its events."""
@@ -588,51 +347,6 @@ class EventLog:
             yield
         except StoreRemoved as error:
             raise self.seen.record_rewind(str(error)) from error
-
-    @contextmanager
-    def _lock_stream(self) -> Iterator[tuple[Connection, StreamRow]]:
-        """Yield a transaction that has locked the stream, and the stream's head. Commit it at the end."""
-        held, self._held = self._held, None  # a lock from `locked_until_append` serves one append
-        if held is None:
-            with self.store.write_transaction(checks_release=False) as connection:
-                head = self.store.backend.lock_stream(connection, self.stream)
-                stored = LogHead(head.position, head.hash, head.at_us)
-                self._check_not_rewound(connection, self.seen.head, stored)
-                yield connection, head
-        else:
-            with held.transaction:
-                yield held.connection, held.head
-
-    def _prepare_rows_and_outcomes(
-        self, head: StreamRow, batches: Sequence[EventBatch], connect: OpenConnection
-    ) -> tuple[PendingAppends, list[AppendOutcome]]:
-        """Build the rows that append the batches, and each batch's result or error. Writes nothing."""
-        self._load_object_ids(head, batches, connect)
-        pending = PendingAppends(self.stream, head, self._object_ids, _StoredHistory(self, head, connect))
-        return pending, [append_or_return_error(pending, batch) for batch in batches]
-
-    def _load_object_ids(
-        self, head: StreamRow, batches: Sequence[EventBatch], connect: OpenConnection
-    ) -> None:
-        """Fetch the stored ids of the objects that the batches name, unless they are already cached."""
-        has_pruned_ids = head.forgotten != self._forgotten  # such an object needs a new id, not a cached one
-        if has_pruned_ids or len(self._object_ids) > MAX_CACHED_IDS:
-            self._object_ids, self._forgotten = {}, head.forgotten
-        stored_ids = head.objects - head.forgotten  # all that were ever assigned, less the pruned ones
-        if len(self._object_ids) >= stored_ids:
-            return  # all ids are in memory, so any other subject is new
-        named = {subject for batch in batches for draft in batch.drafts for subject in draft.subjects}
-        unknown = sorted(named.difference(self._object_ids))
-        if unknown:
-            with connect() as connection:
-                found = self.store.backend.object_ids_by_subject(connection, head.id, unknown)
-                self._object_ids.update(found)
-
-    def _cache_head_and_ids(self, pending: PendingAppends) -> None:
-        """Cache the head and the new object ids after a commit, so the next append need not read them."""
-        self._head = pending.head
-        self._object_ids.update(pending.new_ids)
-        self.seen.advance_head(LogHead(pending.head.position, pending.head.hash, pending.head.at_us))
 
     def _read_page(self, connection: Connection, after: int, until: int) -> list[CheckedEvent]:
         """Return the next page of events in a range of positions, at most `PAGE` of them.
@@ -718,33 +432,3 @@ class EventLog:
 
 def before_log_start_error(position: int, begins: int) -> Expired:
     return Expired(f"position {position} is not in the log, which begins after position {begins}")
-
-
-OpenConnection = Callable[[], AbstractContextManager["Connection"]]
-"""Opens a connection for look-ups."""
-
-
-class _StoredHistory:
-    """What an append looks up in the log up to `head`, to check the conditions of its batches."""
-
-    def __init__(self, log: EventLog, head: StreamRow, connect: OpenConnection) -> None:
-        self._log = log
-        self._head = head
-        self._connect = connect
-
-    def find_idempotency_key(self, key: str) -> IdempotentAppend | None:
-        with self._connect() as connection:
-            return self._log._reader.find_idempotency_key(connection, self._head.id, key)
-
-    def events_after(self, after: int) -> Sequence[StoredEvent]:
-        with self._connect() as connection:
-            found = self._log._reader.events_between(connection, after, self._head.position)
-        return list(self._log._require_intact(found))
-
-
-def append_or_return_error(pending: PendingAppends, batch: EventBatch) -> AppendOutcome:
-    """Return a refusal as a result, so that it does not cancel the other batches of the transaction."""
-    try:
-        return pending.append(batch)
-    except GangerError as refusal:
-        return refusal

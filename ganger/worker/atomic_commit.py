@@ -2,10 +2,9 @@
 
 A write stores its events in the log, and folds them into the State. Listeners are called after both. Read
 `commit` first. What makes it atomic is the one transaction of `EventLog.append`. The calls that lend, offer
-or take back the lock only keep readers from waiting, and a first reading can skip them.
+or take back the lock only keep readers from waiting (`lending_log.py`), and a first reading can skip them.
 
-There are three locks. The lock on the log is the store's, and excludes other processes. `lock` guards this
-process's State. `write_turn` is taken before `lock`, and lets its owner lend `lock` to readers.
+The lock on the log is the store's, and excludes other processes. `lock` guards this process's State.
 
 **Which comes first.** To fold first keeps an event that cannot be folded out of the log. But it puts the
 State ahead of the log, and a fold cannot be undone. So if the write fails, or a reader cannot wait for it,
@@ -24,22 +23,9 @@ write folds first only if it has to:
 
 **Other processes.** A write is made from a State, which their events make outdated. `write_in_turn` makes
 sure that a writer gets a State that is up to date, however fast they write.
-
-**Other threads.** A store can keep a write waiting for a long time. So a writer that has the `write_turn`
-offers `lock` to readers while it waits (`lending_lock.py`). A reader can do three things, for which the
-writer checks when it has the lock back:
-
-- It folds what the log has, so `position` grows.
-- It drops a State that is ahead of the log, so `_state` is another object. The next `refresh` then reads the
-  writer's events from the log, if they were committed.
-- It finds that the log was pruned or has gone back, so `jumps` grows, and `log` may be another object.
 """
 
-import math
-import time
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
-from functools import partial
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from ganger.domain.errors import GangerError, PositionConflict, Unfoldable
@@ -48,27 +34,17 @@ from ganger.domain.events.envelope import NO_WRITERS, OBSERVER, SCHEDULER, Draft
 from ganger.domain.events.upcasters import EVENT_READER, encode_event_for_append
 from ganger.domain.scheduling.commit_check import is_still_valid
 from ganger.domain.state.state import State
-from ganger.store.append import EventBatch as AppendedBatch
+from ganger.store.append import AppendOutcome, EventBatch
+from ganger.store.appending_log import ExtraWrite
 from ganger.store.chain import StoredEvent
 from ganger.store.errors import CommitConflict
-from ganger.store.log import AppendOutcome, EventLog, ExtraWrite
-from ganger.worker.clocks import SystemClock
-from ganger.worker.folded_log import FoldedLog
+from ganger.store.log import EventLog
+from ganger.worker.lending_log import LendingLog
 lazy from ganger.domain.scheduling.decision import Decision
 
 LOCKED_WRITES: Final = 64
 """After another process was faster, this one locks the log before each write, until so many writes in a row
 have found no new events. To do the work of a write again costs more than the lock."""
-
-LEND_AFTER_S: Final = 0.05
-"""A write that has been in the store for longer lets readers pass."""
-
-LEND_LATE_S: Final = 1.0
-"""Replaces `LEND_AFTER_S` where lending is costly: a reader would have to drop a State that is ahead of the
-log, or a reader did not give the lock back in time for the last try."""
-
-TAKE_BACK_S: Final = 0.5
-"""How long a writer keeps the log locked while it waits for a reader, which may need its connection."""
 
 
 class AdmittedRequest(NamedTuple):
@@ -76,7 +52,7 @@ class AdmittedRequest(NamedTuple):
 
     request: int
     payloads: Sequence[Payload]
-    batch: AppendedBatch
+    batch: EventBatch
 
 
 class Committed(NamedTuple):
@@ -97,13 +73,10 @@ class CannotFold(Exception):
         self.error.__cause__ = error
 
 
-class CommittingLog(FoldedLog):
+class CommittingLog(LendingLog):
     """An event log with its current State, to which this process appends atomically."""
 
     _locked_writes_left = 0
-    _lend_after_s = LEND_AFTER_S
-    last_write_s = -math.inf
-    """When the store last let this process write to the log, by the monotonic clock."""
 
     def write_in_turn[Result](self, write: Callable[[], Result]) -> Result:
         """Call `write`, which reads the State and commits at most once, and return its result.
@@ -231,7 +204,7 @@ class CommittingLog(FoldedLog):
         ]
 
         def write() -> list[Event]:
-            admitted = AdmittedRequest(0, payloads, AppendedBatch(drafts=drafts, at=self.clock.now()))
+            admitted = AdmittedRequest(0, payloads, EventBatch(drafts=drafts, at=self.clock.now()))
             committed = self._fold_and_append_atomically([admitted], alongside)
             self._publish(committed, listing=listing)
             return committed.events
@@ -246,13 +219,13 @@ class CommittingLog(FoldedLog):
 
     def _fold_uncommitted(
         self, decisions: Iterable[Decision], epoch: int | None
-    ) -> tuple[list[AppendedBatch], list[Event]]:
+    ) -> tuple[list[EventBatch], list[Event]]:
         """Apply decisions to the State before commit, without listeners. Return batches and events."""
-        batches: list[AppendedBatch] = []
+        batches: list[EventBatch] = []
         events: list[Event] = []
         for decision in decisions:
             at = self.clock.now()
-            batches.append(AppendedBatch(drafts=_decision_drafts(decision), at=at, epoch=epoch))
+            batches.append(EventBatch(drafts=_decision_drafts(decision), at=at, epoch=epoch))
             new = _numbered_events(decision.payloads, self.state.position + 1, at)
             self._fold(new)
             events += new
@@ -306,45 +279,6 @@ class CommittingLog(FoldedLog):
         """Call the listeners, unless a reader has dropped the State: then the next `refresh` calls them."""
         if self._state is committed.state:
             self._notify_and_snapshot(committed.events, listing=listing)
-
-    @contextmanager
-    def _lending_lock(self, durable_position: int | None = None) -> Iterator[EventLog]:
-        """Yield the log to append to, and let readers pass. Raises ClockWrong if the clock is skewed.
-
-        The block may use the State only once the lock is back.
-        """
-        log = self.log  # a reader replaces it if the store goes back
-        self._offer_lock(durable_position)
-        try:
-            if isinstance(self.clock, SystemClock):  # a wrong clock would write wrong times into a shared log
-                log.store.clock_skew.raise_if_skewed(self.clock.wall, self.clock.steady)
-            yield log
-        finally:
-            if self.write_turn.is_held_by_this_thread:
-                self.lock.take_back()
-        self.last_write_s = time.monotonic()
-
-    def _offer_lock(self, durable_position: int | None = None) -> None:
-        """Let readers have `lock` if the store is slow.
-
-        `durable_position` is the end of the log, if the State is ahead of it.
-        """
-        if not self.write_turn.is_held_by_this_thread:
-            return  # only one thread at a time may lend the lock, and the turn says which
-        if durable_position is None:
-            self.lock.offer(self._lend_after_s)
-        else:
-            # A reader must not see events that may never be committed.
-            self.lock.offer(LEND_LATE_S, partial(self._drop_state, durable_position))
-
-    def _take_lock_back(self) -> bool:
-        """Call it while the log is locked. If it returns False, end the transaction and try again."""
-        is_back = True  # a writer without the turn has not offered the lock
-        if self.write_turn.is_held_by_this_thread:
-            is_back = self.lock.take_back(TAKE_BACK_S)
-        # After a failure, lend later. Otherwise slow readers could make every try fail.
-        self._lend_after_s = LEND_AFTER_S if is_back else LEND_LATE_S
-        return is_back
 
     def _fold_appended(
         self, log: EventLog, position: int, payloads: Sequence[Payload], first: int, at: int

@@ -15,7 +15,7 @@ from ganger.domain.events.upcasters import encode_event_for_append
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.state import State
 from ganger.interpreting.admission.given_objects import ManifestOrModel
-from ganger.store.append import EventBatch as AppendedBatch
+from ganger.store.append import EventBatch
 from ganger.store.errors import DamageFound, StoreError
 from ganger.store.log import EventLog
 from ganger.worker.atomic_commit import AdmittedRequest, CannotFold, CommittingLog
@@ -194,7 +194,7 @@ class Cluster(CommittingLog, ObjectViews):
                 # With the prefix, a user named "scheduler" is not taken for the scheduler.
                 by = actor if request.user is None else f"{USER}:{request.user}"
                 drafts = [encode_event_for_append(payload, actor=by) for payload in payloads]
-                appended = AppendedBatch(drafts=drafts, at=at, idempotency_key=request.idempotency_key)
+                appended = EventBatch(drafts=drafts, at=at, idempotency_key=request.idempotency_key)
             except StoreError:  # no fault of this request, and the transaction may have ended
                 raise
             except Exception as error:  # noqa: BLE001 — raised in the caller's thread

@@ -15,9 +15,10 @@ from ganger.domain.events.envelope import NO_WRITERS, OBSERVER, Draft, Writers, 
 from ganger.domain.events.upcasters import encode_event_for_append
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
+from ganger.store.appending_log import ExtraWrite
 from ganger.store.beginnings import LogStart
 from ganger.store.chain import EMPTY_HEAD, LogHead, StoredEvent
-from ganger.store.log import MAX_POSITION, PAGE, EventLog, ExtraWrite
+from ganger.store.log import MAX_POSITION, PAGE, EventLog
 from ganger.worker.clocks import Clock
 from ganger.worker.cluster import Cluster
 lazy from ganger.store.engine import Store

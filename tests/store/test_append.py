@@ -229,7 +229,7 @@ def test_append_all_with_expected_position_is_all_or_nothing(log: EventLog, move
 def test_history_stays_complete_after_object_id_cache_eviction(
     log: EventLog, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("ganger.store.log.MAX_CACHED_IDS", 3)
+    monkeypatch.setattr("ganger.store.appending_log.MAX_CACHED_IDS", 3)
     for _ in range(3):
         log.append(drafts(5), at=1)
     assert [e.position for e in log.history("Pod/default/p4")] == [5, 10, 15]

@@ -22,11 +22,10 @@ from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.state.state import State
 from ganger.replay.replay import StoredLog, replay
-from ganger.store.append import EventBatch
+from ganger.store.append import AppendOutcome, EventBatch
 from ganger.store.engine import Store
 from ganger.store.errors import StaleEpoch, StoreUnavailable
 from ganger.store.leases import acquire
-from ganger.store.log import AppendOutcome
 from ganger.store.verify import verify_log
 from ganger.worker import cycle_worker
 from ganger.worker.atomic_commit import CommittingLog

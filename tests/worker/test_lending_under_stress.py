@@ -14,7 +14,7 @@ from ganger.domain.reducer import fold
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.state.state import State
 from ganger.store.errors import ConnectionLost, StoreLocked
-from ganger.worker import atomic_commit, folded_log, lending_lock
+from ganger.worker import folded_log, lending_lock, lending_log
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import SERVER_LIMITS, Worker
@@ -28,9 +28,9 @@ REQUESTS_PER_CLIENT = 15
 
 @pytest.fixture(autouse=True)
 def _always_lend(monkeypatch):
-    monkeypatch.setattr(atomic_commit, "LEND_AFTER_S", 0)
-    monkeypatch.setattr(atomic_commit, "LEND_LATE_S", 0.003)
-    monkeypatch.setattr(atomic_commit, "TAKE_BACK_S", 0.02)
+    monkeypatch.setattr(lending_log, "LEND_AFTER_S", 0)
+    monkeypatch.setattr(lending_log, "LEND_LATE_S", 0.003)
+    monkeypatch.setattr(lending_log, "TAKE_BACK_S", 0.02)
     monkeypatch.setattr(lending_lock, "_POLL_S", 0.002)
     monkeypatch.setattr(folded_log, "SNAPSHOT_EVERY", 20)
     monkeypatch.setattr(folded_log, "CACHE_WAIT_S", 0.01)
@@ -66,7 +66,7 @@ class Server:
         with self.cluster.lock:
             self.cluster.refresh()
             if self._dice.random() < 0.02:
-                time.sleep(1.5 * atomic_commit.TAKE_BACK_S)
+                time.sleep(1.5 * lending_log.TAKE_BACK_S)
             self.reads.add((self.cluster.state.position, encode_state(self.cluster.state)))
             return self.cluster.state.position
 

@@ -17,7 +17,7 @@ from ganger.store import clock_skew, patience
 from ganger.store.databases import postgres
 from ganger.store.engine import open_store
 from ganger.store.errors import StoreLocked
-from ganger.worker import atomic_commit, folded_log
+from ganger.worker import folded_log, lending_log
 from ganger.worker.clocks import SystemClock, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
@@ -31,7 +31,7 @@ TIMEOUT_S = 30
 
 @pytest.fixture(autouse=True)
 def _lend_soon(monkeypatch):
-    monkeypatch.setattr(atomic_commit, "LEND_LATE_S", 0.06)
+    monkeypatch.setattr(lending_log, "LEND_LATE_S", 0.06)
 
 
 @pytest.fixture
@@ -205,7 +205,7 @@ def test_a_read_does_not_see_a_request_whose_commit_hangs(postgres_store, thread
 
 
 def test_a_writer_unlocks_the_store_while_it_waits_for_a_slow_reader(store, location, threads, monkeypatch):
-    monkeypatch.setattr(atomic_commit, "TAKE_BACK_S", 0.01)
+    monkeypatch.setattr(lending_log, "TAKE_BACK_S", 0.01)
     cluster = open_cluster(store)
     cluster.apply([node("a")])
     with closing(store.open_writable_twin()) as twin, ExitStack() as reading:
@@ -213,7 +213,7 @@ def test_a_writer_unlocks_the_store_while_it_waits_for_a_slow_reader(store, loca
             write = create(RequestBatcher(cluster, threads), "b")
             until_it_writes(cluster)
             reading.enter_context(cluster.lock)
-        while cluster._lend_after_s != atomic_commit.LEND_LATE_S:
+        while cluster._lend_after_s != lending_log.LEND_LATE_S:
             time.sleep(0.001)
         open_cluster(twin).apply([node("c")])
     write.result(TIMEOUT_S)
@@ -346,7 +346,7 @@ def test_a_writer_that_has_borrowed_the_lock_does_not_block_the_lender(store, th
             assert has_borrowed.wait(TIMEOUT_S)
         write_rows(*rows)
 
-    monkeypatch.setattr(atomic_commit, "TAKE_BACK_S", 0.01)
+    monkeypatch.setattr(lending_log, "TAKE_BACK_S", 0.01)
     monkeypatch.setattr(store.backend, "write_rows", lend_and_write)
     create(RequestBatcher(cluster, threads), "b").result(TIMEOUT_S)
     assert read(threads, cluster) == (["a", "b", "c"], 0)
