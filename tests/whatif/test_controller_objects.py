@@ -269,6 +269,28 @@ def test_job_with_missing_namespace_or_bad_min_parallelism_is_rejected(submit, m
         submit(cluster_of(*kueue(8)), job(2, 1, of_job=metadata))
 
 
+@pytest.mark.parametrize(
+    "name",
+    [
+        "kueue.x-k8s.io/job-min-parallelism",
+        "kueue.x-k8s.io/pod-group-total-count",
+        "volcano.sh/network-topology-highest-tier",
+    ],
+)
+def test_a_count_of_thousands_of_digits_is_answered_as_any_text_that_is_no_number(submit, name):
+    def verdicts(text):
+        notes = {name: text}
+        in_group = {QUEUE: "main", "kueue.x-k8s.io/pod-group-name": "g"}
+        manifests = [
+            job(2, 1, of_job={"labels": {QUEUE: "main"}, "annotations": notes}),
+            lone_pod("a", 1, labels=in_group, annotations=notes),
+            lone_pod("b", 1, scheduler="volcano", annotations=notes),
+        ]
+        return [verdict(submit(cluster_of(*kueue(8), *volcano_queues(8)), each)) for each in manifests]
+
+    assert verdicts("9" * 5000) == verdicts("many")
+
+
 def test_job_submitted_together_with_its_new_namespace_starts(submit):
     manifests = job(1, 1, of_job={"namespace": "new"}), thing("v1", "Namespace", "new", namespace="")
     assert verdict(submit(cluster_of(), *manifests)) == (True, None)

@@ -139,6 +139,13 @@ def strategies(told):
     return [each.change for each in told.would_help if each.proved and each.commands]
 
 
+def test_a_revision_of_thousands_of_digits_counts_as_none():
+    objects = rollout(3)
+    old = next(each for each in objects if each["metadata"]["name"] == "old")
+    old["metadata"]["annotations"] = {"deployment.kubernetes.io/revision": "9" * 5000}
+    assert answer(objects, "Deployment/team/train").findings[0].code == "scheduling.rollout"
+
+
 def test_rollout_blocked_by_resources_of_old_pods_gets_strategy_remedies():
     told = answer(rollout(3), "Deployment/team/train", forks=40)
     assert answer(rollout(3), "Pod/team/new-0").findings[0].text == told.findings[0].text

@@ -31,6 +31,7 @@ from ganger.interpreting.workloads.read_kinds.gang_queues import (
 from ganger.interpreting.workloads.read_kinds.objects import find_manifest
 from ganger.interpreting.workloads.trimming.declaration import ReadKind
 from ganger.interpreting.workloads.trimming.required_topologies import KAI_PLACEMENT
+from ganger.text.counts import parse_count
 
 _OPERATOR_QUEUE_PATHS: Final = (
     "labels.volcano.sh/queue-name",
@@ -126,7 +127,8 @@ def _volcano_pod_group(job: Mapping[str, Any], pods: Sequence[Manifest], minimum
         spec["priorityClassName"] = pod.at("spec").text("priorityClassName")
         mode, tier = (notes.text(f"volcano.sh/network-topology-{each}") for each in ("mode", "highest-tier"))
         if mode or tier:
-            highest = int(tier) if tier.isascii() and tier.isdecimal() else 1
+            if (highest := parse_count(tier)) is None:
+                highest = 1
             spec["networkTopology"] = {"mode": mode.lower() or "hard", "highestTierAllowed": highest}
     return _pod_group_manifest(VOLCANO_POD_GROUP, job, spec, {})
 

@@ -23,6 +23,7 @@ from ganger.interpreting.workloads.queues.kueue.reading import QUEUE_LABEL, kueu
 from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD, LOCAL_QUEUE
 from ganger.interpreting.workloads.validation.manifest_faults import pod_template_paths
 from ganger.interpreting.workloads.validation.placeholders import walk_leaf_values
+from ganger.text.counts import parse_count
 
 DEFAULT_QUEUE: Final = "default"
 _GATE: Final = "kueue.x-k8s.io/admission"
@@ -172,8 +173,8 @@ def build_workload(state: State, pods: Sequence[Mapping[str, Any]], created: int
     Raises ValueError with the reason if the Workload cannot be predicted.
     """
     first, first_metadata = pods[0], pods[0]["metadata"]
-    size = ManifestSection(first).at("metadata", "annotations").text(GROUP_SIZE)
-    if pod_group_name_of(first) and size.isascii() and size.isdecimal() and len(pods) < int(size):
+    size = parse_count(ManifestSection(first).at("metadata", "annotations").text(GROUP_SIZE))
+    if pod_group_name_of(first) and size is not None and len(pods) < size:
         raise ValueError(
             f"only {len(pods)} of the {size} Pods of its group {pod_group_name_of(first)} were given"
         )

@@ -22,6 +22,7 @@ from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.interpreting.findings.shortage import Horizon, NodeShortage
 from ganger.interpreting.workloads.controllers.free_room import FreeRoom
 from ganger.interpreting.workloads.queues.kai import GPUS
+from ganger.text.counts import parse_count
 from ganger.why.case.case import Case
 from ganger.why.case.unhealthy_devices import count_unhealthy_devices
 from ganger.why.checks.check import Check
@@ -421,7 +422,7 @@ class KaiGpuMemoryCheck(Check):
         asking: dict[int, list[Pod]] = {}
         for pod in unplaced.pods:
             annotations = manifests[pod.manifest]["metadata"].get("annotations") or {}
-            if requested := _parse_int_or_zero(annotations.get(_ANNOTATION, "")):
+            if requested := parse_count(annotations.get(_ANNOTATION, "")):
                 asking.setdefault(requested, []).append(pod)
         for requested, pods in sorted(asking.items()):
             nodes = map(case.state.nodes.facts, names := FreeRoom(case.state).eligible_nodes(pods[0]))
@@ -463,9 +464,5 @@ def _gpu_memory_fact_remedy_pairs(memory: dict[str, int]) -> Iterator[tuple[str,
 
 def _parse_gpu_memory_mib(label: str) -> int:
     """Parse the label as KAI does: a large number is in bytes, and MiB are rounded down to hundreds."""
-    number = _parse_int_or_zero(label)
+    number = parse_count(label) or 0
     return (number if number < _MIB else number // _MIB) // 100 * 100
-
-
-def _parse_int_or_zero(text: str) -> int:
-    return int(text) if text.isascii() and text.isdecimal() and len(text) < 19 else 0

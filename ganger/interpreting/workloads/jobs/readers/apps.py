@@ -27,6 +27,7 @@ from ganger.interpreting.workloads.jobs.reader import (
 )
 from ganger.interpreting.workloads.jobs.unchecked_fields import with_unchecked_fields
 from ganger.interpreting.workloads.trimming.declaration import CONDITIONS, FieldContent, ReadKind, fields
+from ganger.text.counts import parse_count
 
 _REVISION: Final = "deployment.kubernetes.io/revision"
 _CLAIM: Final = fields(
@@ -134,15 +135,15 @@ def _rollout_limit_in_hundredths(limits: ManifestSection, name: str, replicas: i
     """Convert `maxSurge` or `maxUnavailable`, a count or a percentage, to a number of Pods times 100."""
     if not isinstance(value := limits.fields.get(name, "25%"), str):
         return 100 * limits.number(name, 0)
-    if not (value.endswith("%") and value[:-1].isdecimal()):
+    if not value.endswith("%") or (percent := parse_count(value.removesuffix("%"))) is None:
         raise limits.invalid_value_error(name, "must be a whole number or a percentage")
-    return int(value[:-1]) * replicas
+    return percent * replicas
 
 
 def replica_set_sort_key(metadata: Mapping[str, Any]) -> tuple[int, str]:
     """Return a key that sorts a Deployment's current ReplicaSet last. A rollback reuses an old one."""
     revision = str((metadata.get("annotations") or {}).get(_REVISION))
-    return int(revision) if revision.isdecimal() else 0, str(metadata.get("creationTimestamp"))
+    return parse_count(revision) or 0, str(metadata.get("creationTimestamp"))
 
 
 class StatefulSetReader(ReplicaSetReader):

@@ -40,6 +40,7 @@ from ganger.interpreting.workloads.trimming.declaration import (
     ReadKind,
     fields,
 )
+from ganger.text.counts import parse_count
 
 JOB_SPEC: Final = fields(
     "parallelism completions completionMode suspend activeDeadlineSeconds backoffLimit podReplacementPolicy "
@@ -250,7 +251,7 @@ class BatchJobReader(JobReader):
     def kueue_webhook_errors(self, manifest: Mapping[str, Any], queue: str) -> Iterator[FieldError]:
         least = ManifestSection(manifest).at("metadata", "annotations").text(MIN_PARALLELISM)
         parallelism = ManifestSection(manifest).at("spec").number("parallelism", 1)
-        if least.isascii() and least.isdecimal() and not 0 < int(least) < parallelism:
+        if (count := parse_count(least)) is not None and not 0 < count < parallelism:
             rule = f"Kueue needs more than 0, and less than spec.parallelism ({parallelism})"
             yield faults.invalid(f"metadata.annotations[{MIN_PARALLELISM}]", least, rule)
 

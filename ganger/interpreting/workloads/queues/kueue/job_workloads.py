@@ -34,6 +34,7 @@ from ganger.interpreting.workloads.trimming.declaration import (
     SLICE_TOPOLOGY,
     TOPOLOGY_ANNOTATIONS,
 )
+from ganger.text.counts import parse_count
 
 PRIORITY_LABEL: Final = "kueue.x-k8s.io/priority-class"
 _RAY: Final = "ray.io"
@@ -163,11 +164,12 @@ def _with_extra_workload_containers(
 def _pod_set_of_role(top: JobPart, role: PodRole, template: ManifestSection) -> KueuePodSet:
     of_job = ManifestSection(top.manifest or {}).at("metadata", "annotations")
     least, annotations = of_job.text(MIN_PARALLELISM), template.at("metadata", "annotations")
-    if least and not (least.isascii() and least.isdecimal()):
+    min_count = parse_count(least)
+    if least and min_count is None:
         raise of_job.invalid_value_error(MIN_PARALLELISM, "must be a whole number")
     return replace(
         build_pod_set(role.name.lower(), role.number, template.at("spec")),
-        min_count=min(int(least), role.number) if least else None,
+        min_count=None if min_count is None else min(min_count, role.number),
         required_topology=annotations.text(REQUIRED_TOPOLOGY) or None,
         wants_topology=any(map(annotations.text, TOPOLOGY_ANNOTATIONS)),
     )
