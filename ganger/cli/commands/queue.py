@@ -54,7 +54,7 @@ def command(
 
     A Pod or a group is `active` (tried next), in `backoff` (retried after a delay), `unschedulable` (retried
     when the cluster changes), `gated` (waiting for scheduling gates, more members, or admission by another
-    system), `incomplete` (its group does not exist) or `binding` (placed, and waiting for volumes or
+    system), `incomplete` (its group is missing or invalid) or `binding` (placed, and waiting for volumes or
     devices).
 
     For the first 100 entries, `-o wide` adds the jobs that occupy eligible nodes, and the later jobs that
