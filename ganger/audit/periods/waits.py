@@ -6,8 +6,8 @@ a cause passes, so these are turns, too:
 - an event of a Pod that comes or goes, if it can reach the present cause (`exposure.py`);
 - the end of a usual delay, if the cause is one that passes with time.
 
-The turns of one burst share an examination: at its last rejection, or else at its end. But an attempt of
-ganger's scheduler ends its burst, so that it is never explained by what came after it.
+The turns of one burst share an examination: at its last rejection, or else at its end. A cause that does
+not outlast its burst gets no part, unless ganger has rejected the job for it.
 
 If a turn of another job has changed nothing, the next such turn is put off until `CALM_US` have passed. After
 `MAX_EXAMINATIONS`, the examinations move apart, so that their number grows only with the logarithm of the
@@ -363,10 +363,10 @@ class _Follower:
         parts.append(WaitPart(turn, found, is_sketch=is_ahead and bool(parts)))
 
     def _has_attempt_before(self, turn: Moment) -> bool:
-        """Whether ganger's scheduler has rejected the job in the last part, before a turn.
+        """Whether the last part has a rejection before a turn, in a cluster that is not only recorded.
 
-        An attempt cannot have failed for a cause that came later. Another scheduler's verdict can, since
-        a recorder may see it before the change that led to it.
+        An attempt cannot have failed for a cause that came later. A recorded verdict can, since a recorder
+        may see it before the change that led to it.
         """
         if self._sweep.cluster.state.is_observe_only:
             return False
@@ -433,13 +433,14 @@ class _Follower:
         settled = turn.now + BURST_US
         end = min(max(self._sweep.times.position_at(settled), turn.position), wait.last)
         own = (each for each in wait.turns.events_in(turn.position - 1, end) if each.at >= settled - BURST_US)
-        rejections = [each.position for each in own if each.reasons is not None]
+        rejections = [each for each in own if each.reasons is not None]
         if self._is_repair(turn, settled, is_rejected=bool(rejections)):
             return None
-        is_recorded = self._sweep.cluster.state.is_observe_only
-        if rejections:  # for the reason, see `_has_attempt_before`
-            end = end_of_decision(self._log, rejections[-1] if is_recorded else rejections[0])
-        if is_recorded and end != wait.last:
+        if rejections:
+            # The shortest backoff is as long as a burst. A retry after it may have another cause.
+            before_retry = [each for each in rejections if each.at - rejections[0].at < BURST_US]
+            end = end_of_decision(self._log, before_retry[-1].position)
+        if self._sweep.cluster.state.is_observe_only and end != wait.last:
             end = min(max(end, self._lists.end_at(self._time_of(turn.position))), wait.last)
         return _Appointment(end, turn)
 
@@ -455,8 +456,8 @@ class _Follower:
     def _is_repair(self, turn: Moment, settled: int, *, is_rejected: bool) -> bool:
         """Whether a turn comes just before the end of the wait, so that it leads to no further cause.
 
-        In the burst that began a cause, an examination replaces that cause. Only a rejection may do that
-        in the seconds that Pods take to start.
+        In the burst that began a cause, an examination can replace that cause. Only a rejection may do
+        that in the seconds that Pods take to start.
         """
         wait = self._wait
         if not (self.parts and wait.is_over):

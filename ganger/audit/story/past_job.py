@@ -1,7 +1,7 @@
 """Looks up the past of a story: the job's periods, its steps, and its Case at a moment."""
 
 from bisect import bisect, bisect_left
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Final
@@ -168,15 +168,14 @@ class PastJob:
         if not (self.can_run or excerpt.ref.kind == WORKLOAD.name):
             return runs, [StoryStep(None, [run]) for run in runs]
         end = final_event(runs, life.deletion)
-        waits = self._waits_in(job, Endings(runs, life.deletion), end)
-        for wait in (each for each in waits if each.is_spare):
-            within = events[bisect_left(events, wait.runs[0].first) : bisect(events, wait.runs[-1].last)]
-            wait.period.victims = {job: None for _, job in victims_of_attempts(excerpt.cluster, within)}
+        waits = self._waits_in(job, events, Endings(runs, life.deletion), end)
         return runs, build_steps(
             runs, [each for each in waits if each.runs or each.period.position > after], end
         )
 
-    def _waits_in(self, job: JobPeriods, endings: Endings, end: StoredEvent | None) -> list[StoryWait]:
+    def _waits_in(
+        self, job: JobPeriods, events: Sequence[StoredEvent], endings: Endings, end: StoredEvent | None
+    ) -> list[StoryWait]:
         """Return the waits to tell. After the event `end`, nothing is a wait."""
         own = PeriodWaits(job, endings)
         side = SideWaits(job, endings, partial(self._examine_refusal, {}))
@@ -186,6 +185,10 @@ class PastJob:
             if is_refusal and not own.take_refusal(run):
                 side.add_refusal(number)
         beside = side.waits()
+        for wait in beside:  # the job's own periods have their victims already
+            within = events[bisect_left(events, wait.runs[0].first) : bisect(events, wait.runs[-1].last)]
+            victims = victims_of_attempts(self.excerpt.cluster, within)
+            wait.period.victims = {victim: None for _, victim in victims}
         waits = [*own.waits(), *beside]
         if [(each.activity, job.length(each)) for each in job.periods] == [(PeriodActivity.WAITING, 0)]:
             waits = beside or waits or side.wait_until_instant_end()

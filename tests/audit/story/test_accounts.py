@@ -55,6 +55,14 @@ def test_a_preemptor_names_its_victim_and_blames_no_bystander(world):
     assert lines(hidden, LineKind.VICTIMS) == ["it preempted a Pod in another namespace"]
 
 
+def test_a_preemptor_names_a_victim_that_stops_at_once(world):
+    victim = pod("victim", cpu="1", node="n", terminationGracePeriodSeconds=0)
+    world.apply(HIGH, node("n", cpu="1"), victim, wait=60)
+    world.apply(pod("urgent", cpu="1", priorityClassName="high"), wait=60)
+    story = build_story_page(Excerpt(world.cluster, Ref.parse("Pod/default/urgent")))
+    assert lines(story, LineKind.VICTIMS) == ["it preempted Pod default/victim"]
+
+
 def test_the_wait_of_a_spare_pod_is_no_wait_of_the_gang(world):
     world.apply(node("n", cpu="2"), group("g", 2), *map(member, "abc"), wait=600)
     (lasting,) = lines(world.story(), LineKind.WAIT, LineKind.SPARE_WAIT)
