@@ -98,11 +98,11 @@ def decide_for(state: State, entity: Entity, now: int) -> Decision:
     tree = None if entity.is_pod else state.tree_of(entity)
     if tree is None:
         waiting = list(state.pending_pods_of(entity))
-        try_by = partial(_try_pod, entity=entity, now=now)
+        attempt_under = partial(_try_pod, entity=entity, now=now)
     else:
         waiting = [pod for leaf in tree.leaves() for pod in sorted_pending_pods(state, leaf)]
-        try_by = partial(_try_tree, entity=entity, tree=tree, waiting=waiting, now=now)
-    result = _try_with_placement_preferences(policy_of(state), entity, try_by)
+        attempt_under = partial(_try_tree, entity=entity, tree=tree, waiting=waiting, now=now)
+    result = _try_with_placement_preferences(policy_of(state), entity, attempt_under)
     # 2. Turn the findings into events.
     attempt = _attempt_event(state, entity, now, result)
     scheduler = waiting[0].spec.scheduler  # a tree whose Pods name different schedulers evicts nothing
@@ -167,13 +167,13 @@ class _AttemptResult(msgspec.Struct, frozen=True):
 
 
 def _try_with_placement_preferences(
-    policy: Policy, entity: Entity, try_by: Callable[[Policy], _AttemptResult]
+    policy: Policy, entity: Entity, attempt_under: Callable[[Policy], _AttemptResult]
 ) -> _AttemptResult:
     """Return the attempt on the most preferred set of nodes that has room, else the attempt on all nodes.
 
     Only the policy `gpu` has preferences. For example, it avoids a node to which a binding was refused.
     """
-    baseline = try_by(policy)
+    baseline = attempt_under(policy)
     if not baseline.bindings and not baseline.victims:
         return baseline  # fewer nodes would not have more room
     preferences = policy.variants_on_preferred_nodes(entity)
@@ -186,7 +186,7 @@ def _try_with_placement_preferences(
         return sum(pod.deletion is None for pod in attempt.victims)  # the others are ending anyway
 
     def has_room(preference: Policy) -> bool:
-        attempt = try_by(preference)
+        attempt = attempt_under(preference)
         if attempt.bindings:
             return True
         if not attempt.victims:
@@ -198,7 +198,7 @@ def _try_with_placement_preferences(
 
     # Each set of nodes contains the set before it, so a bisection finds the first set that has room.
     first = bisect_left(preferences, True, key=has_room)
-    return try_by(preferences[first]) if first < len(preferences) else baseline
+    return attempt_under(preferences[first]) if first < len(preferences) else baseline
 
 
 def _binding_events(state: State, result: _AttemptResult) -> list[PodBound | PodAssumed]:
@@ -408,6 +408,7 @@ def _unused_claim_deallocations(state: State, refused: GroupOutcome) -> tuple[De
     group = refused.branch.group
     if group.topology_key is not None:
         return ()
+    # The root of a tree has no members of its own, so it has no misfits.
     unused = [event for misfit in refused.misfits for event in misfit.diagnosis.deallocations]
     # The members share the claims of the group itself, so these are unused only while no member has a node.
     if group.entries and not state.members_of(group.key).bound:

@@ -1,4 +1,8 @@
-"""Places batches in the log, after checking the conditions for each."""
+"""Checks the conditions of each batch of an append, and turns its events into rows. It writes nothing.
+
+Begin with `PendingAppends.append`. Besides the events, the rows have an index by subject, the idempotency
+keys, and *requirements*: the oldest release that can read an event of a new type or kind.
+"""
 
 import hashlib
 from collections.abc import Callable, Mapping, Sequence
@@ -142,19 +146,20 @@ class PendingRows:
         if requirement not in self._requirements:
             self._requirements.append(requirement)
 
-    def _index_subjects(self, position: int, subjects: Sequence[str], objects: int) -> int:
+    def _index_subjects(self, position: int, subjects: Sequence[str], last_id: int) -> int:
         """Add an event's subject index rows, giving new subjects an id; return the highest id."""
         stream_id, known, new_ids = self.head.id, self._known, self.new_ids
         for subject in subjects:
             object_id = known.get(subject) or new_ids.get(subject)
             if object_id is None:
-                object_id = objects = objects + 1
+                last_id += 1
+                object_id = last_id
                 new_ids[subject] = object_id
                 self._objects.append((stream_id, subject, object_id))
                 if (kind := subject.partition("/")[0]) in KIND_RELEASES:
                     self._add_requirement(Requirement(KIND_RELEASES[kind], kind_feature(kind)))
             self._subjects.append((stream_id, object_id, position))
-        return objects
+        return last_id
 
 
 class PendingAppends(PendingRows):
@@ -180,7 +185,8 @@ class PendingAppends(PendingRows):
         self._check_preconditions(batch)
         first = self.head.position + 1
         if batch.drafts:
-            self._add_drafts(batch.drafts, max(batch.at, self.head.at_us))
+            at = max(batch.at, self.head.at_us)  # clocks can differ, but a search by time needs an order
+            self._add_drafts(batch.drafts, at)
             if key is not None:
                 self._keys.append((self.head.id, key, first, self.head.position, digest))
         return Appended(first, self.head.position, self.head.hash)
@@ -214,7 +220,8 @@ class PendingAppends(PendingRows):
         return added if after >= start else [*self._past.events_after(after), *added]
 
     def _event_at(self, position: int) -> StoredEvent:
-        return StoredEvent(*self._events[position - self._before.position - 1][1:])
+        row = self._events[position - self._before.position - 1]
+        return StoredEvent(*row[1:])  # a row begins with the id of its stream
 
     def _add_drafts(self, drafts: Sequence[Draft], at: int) -> None:
         head = self.head

@@ -64,6 +64,7 @@ class AppendingLog(ABC):
     """The part of an EventLog that writes. Thread-safe."""
 
     _is_followed = False
+    """Whether to raise StoreWentBack once the store has lost an event that this object has seen."""
 
     def __init__(self, store: Store, stream: str, *, is_followed: bool = False) -> None:
         self.store = store
@@ -71,6 +72,7 @@ class AppendingLog(ABC):
         self._init_stream_state(stream)
 
     def _init_stream_state(self, stream: str) -> None:
+        """A log in memory calls this in place of `__init__`, since it has no store yet."""
         self.stream = stream
         self.seen = RewindDetector(stream)
         self._appending = threading.RLock()
@@ -308,6 +310,7 @@ class AppendingLog(ABC):
         self.seen.advance_head(LogHead(pending.head.position, pending.head.hash, pending.head.at_us))
 
     def _check_not_rewound(self, connection: Connection, seen: LogHead, stored: LogHead) -> None:
+        """Raise StoreWentBack if the log is followed, ends with `stored`, and has lost the event `seen`."""
         if not self._is_followed:
             return
         if stored == seen:  # nothing is missing now, but a loss that was noticed earlier is final

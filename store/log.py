@@ -1,4 +1,4 @@
-"""The event log of one stream: append, read, history by subject.
+"""The event log of one stream: its events by position, by type and by subject.
 
 A *stream* is the log of one cluster, and its *head* is its newest event. A *subject* names an object that an
 event concerns, such as `Pod/default/a`. This file has the reads; begin with `read`. The appends are in
@@ -81,6 +81,7 @@ class EventLog(AppendingLog):
             yield view
 
     def is_fork(self) -> bool:
+        """Whether the log began as a copy of another log."""
         return memory_of(self).fact(self._fetch_is_fork)
 
     def _fetch_is_fork(self) -> bool:

@@ -1,5 +1,7 @@
 """The types of event that a log can have, and no others. Import them from here.
 
+Begin with `Payload` and `Event`, below the imports. The classes are in these modules:
+
 - `object_events.py`: an object was added, updated or deleted, as in PodAdded and PodGroupUpdated.
 - `decision_events.py`: what the scheduler decided. GroupAttempted begins each decision, and PodBound,
   PodNominated or PodEvicted follow in its batch.

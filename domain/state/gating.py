@@ -175,7 +175,7 @@ def is_in_gang_of_its_label(pod: Pod) -> bool:
 
 
 def is_simulated_labelled_gang(state: State, group: Group) -> bool:
-    """Return whether a group of a simulated cluster stands for the labels of its unfinished Pods."""
+    """Return whether a simulated cluster has derived a group from a gang label, which its Pods still have."""
     if state.observed is not None or not group.foreign or group.kind != POD_GROUP:
         return False
     members = state.members.get(group.key)

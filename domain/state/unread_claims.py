@@ -100,9 +100,12 @@ def _may_be_unread(state: State, pod: Pod, kind: Kind, key: str) -> bool:
     if never_read_kinds(state, kind):
         return True
     objects = state.other_objects[kind.name]
-    is_reported = pod.condition is not None and f'"{name}" not found' in pod.condition.message
-    if key in objects or not objects or is_reported:
+    if key in objects:
         return False
+    if not objects:
+        return False  # the State has had objects of this kind, so it was read, and all of them are gone
+    if pod.condition is not None and f'"{name}" not found' in pod.condition.message:
+        return False  # the cluster's scheduler does not find it either
     return not any(
         each.created_us < pod.created_us and each.key.rpartition("/")[0] == namespace
         for each in objects.values()

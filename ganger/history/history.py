@@ -54,7 +54,8 @@ _CATCH_UP_US = 2 * SECOND
 """An object that comes so soon after a gap may have been created in it."""
 
 MAX_PAUSE_US = 5 * SECOND
-"""The longest pause between the verdicts of one attempt. kube-scheduler's longest backoff is 10 seconds."""
+"""The longest pause between the verdicts of one attempt. kube-scheduler's longest backoff is 10 seconds.
+A wait that is no longer than this also counts as the usual time that Pods take to start."""
 
 NODE_ASSIGNMENT_TYPES = (PodBound.__name__, PodAssumed.__name__)
 """The events by which a Pod gets its node, in the batch of an attempt."""
@@ -318,10 +319,10 @@ def _repeats_of(log: EventLog, root: str, attempts: set[int], until: int | None)
 
 
 def newest_event_of(
-    log: EventLog, kind: str | tuple[str, ...], subject: str, *, after: int = 0, until: int
+    log: EventLog, types: str | tuple[str, ...], subject: str, *, after: int = 0, until: int
 ) -> StoredEvent | None:
     """Return an object's newest log event of the given types in a range of positions; None if none."""
-    event_types = (kind,) if isinstance(kind, str) else kind
+    event_types = (types,) if isinstance(types, str) else types
     concerning = log.history(subject, after=after, until=until, newest_first=True)
     return next((stored for stored in concerning if stored.type in event_types), None)
 

@@ -63,7 +63,7 @@ def read_event_page(cluster: Cluster, ref: Ref, question: HistoryQuestion) -> Ev
     def is_listed(position: int) -> bool:
         return any(page_of_events(excerpt, _only(position)).items)
 
-    pruned = _check_pruned(excerpt, question, is_listed)
+    pruned = _notes_on_prune(excerpt, question, is_listed)
     return EventPage(items, following, (*pruned, *damage_notes()))
 
 
@@ -86,7 +86,7 @@ def read_entry_page(
     def is_listed(position: int) -> bool:
         return any(page_of_entries(excerpt, _only(position), is_shown, sees).items)
 
-    pruned = _check_pruned(excerpt, question, is_listed)
+    pruned = _notes_on_prune(excerpt, question, is_listed)
     notes = (*_notes_on_period(excerpt), *pruned, *damage_notes())
     return EntryPage(items=tuple(items), next=following, notes=notes)
 
@@ -110,7 +110,7 @@ def read_story_page(
     def is_listed(position: int) -> bool:
         return bool(build_story_page(excerpt, after=position - 1, before=position + 1).items)
 
-    pruned = _check_pruned(excerpt, question, is_listed)
+    pruned = _notes_on_prune(excerpt, question, is_listed)
     notes = (*_notes_on_period(excerpt), *pruned)
     if story.notes:
         notes += story.notes
@@ -130,14 +130,14 @@ def _select_excerpt(cluster: Cluster, ref: Ref, question: HistoryQuestion) -> Ex
     return Excerpt(cluster, ref, since, until, question.uid)
 
 
-def _check_pruned(
+def _notes_on_prune(
     excerpt: Excerpt, question: HistoryQuestion, is_listed: Callable[[int], bool]
 ) -> tuple[str, ...]:
-    """Raise Expired if a prune may have removed items after `question.after`: the reader would miss them.
+    """Return the notes for a reader who goes on after `question.after`, if a prune has removed events.
 
-    There is one exception. A prune keeps a few old events, so a page can end with one of them, and give its
-    position as `next`. `is_listed` tells whether the view has an item at a position. Such a position passes,
-    but with a note, since the reader may also have it from before the prune.
+    Raises Expired if the reader may miss items. There is one exception. A prune keeps a few old events, so a
+    page can end with one of them, and give its position as `next`. `is_listed` tells whether the view has an
+    item at a position. Such a position only gets a note, since the reader may have it from before the prune.
     """
     log, period_after = excerpt.cluster.log, excerpt.position_before_start
     if not may_have_lost(log, question.after, period_after):

@@ -153,7 +153,7 @@ class Replay:
         """How many decisions were made again."""
         self._unseen = 0
         """How many could not be, since they saw a State from before the log's beginning."""
-        self._elsewhere: Counter[str] = Counter()
+        self._by_other_rules: Counter[str] = Counter()
         """How many were made by programs with other scheduling rules, by the program."""
 
     def events(self) -> Iterator[NextEvent]:
@@ -186,17 +186,17 @@ class Replay:
 
     def result(self) -> ReplayResult:
         # A replay that has skipped every decision proves nothing, and must not pass in a script.
-        has_skipped_all = self._attempts == 0 and (self._elsewhere.total() > 0 or self._unseen > 0)
+        has_skipped_all = self._attempts == 0 and (self._by_other_rules.total() > 0 or self._unseen > 0)
         return ReplayResult(
             same=self.divergence is None and not self._snapshots.bad and not has_skipped_all,
             events=self._events,
             attempts=self._attempts,
-            elsewhere=self._elsewhere.total(),
+            elsewhere=self._by_other_rules.total(),
             head_hash=self._chain.head.hash.hex(),
             divergence=self.divergence,
             unseen=self._unseen,
             begins_after=self._begins,
-            versions=tuple(sorted(self._elsewhere)),
+            versions=tuple(sorted(self._by_other_rules)),
             snapshots=self._snapshots.compared,
             bad_snapshots=tuple(self._snapshots.bad),
         )
@@ -315,7 +315,7 @@ class Replay:
     def _count(self, decision: GroupAttempted | Advised) -> None:
         # `elsewhere` describes the log, so it also counts what `against_current` repeats.
         if not is_replayed_by_default(decision.scheduler):
-            self._elsewhere[decision.scheduler] += 1
+            self._by_other_rules[decision.scheduler] += 1
         if self.repeats(decision):
             self._attempts += 1
         elif self._accepts_rules_of(decision):

@@ -96,7 +96,7 @@ class CommittingLog(LendingLog):
             # 2. Lock the log. Until its append, this thread cannot write anything else. So the State is read
             # before, since loading it can save a snapshot.
             position = self.state.position
-            jumps = self.jumps
+            jumps = self.jumps  # this grows if a reader meanwhile finds that the log was pruned or went back
             with self._lending_lock() as log, log.locked_until_append():
                 if not self._take_lock_back() or self.jumps != jumps:
                     raise PositionConflict(log.stream, expected=position, head=self.position)

@@ -70,7 +70,10 @@ class LendingLog(FoldedLog):
             self.lock.offer(LEND_LATE_S, partial(self._drop_state, durable_position))
 
     def _take_lock_back(self) -> bool:
-        """Call it while the log is locked. If it returns False, end the transaction and try again."""
+        """Take `lock` back from the readers, while the log is locked. Return False if that takes too long.
+
+        The caller must then end its transaction and try again, since a reader may be waiting for it.
+        """
         is_back = True  # a writer without the turn has not offered the lock
         if self.write_turn.is_held_by_this_thread:
             is_back = self.lock.take_back(TAKE_BACK_S)

@@ -62,11 +62,14 @@ class _CelParser:
         return self._build_node(ExprKind.CALL, "_?_:_", [condition, chosen, otherwise], mark)
 
     def expect(self, sign: str) -> None:
+        """Take the token `sign`, or raise the syntax error in the words of Kubernetes' parser."""
         if self._take_token_if_equal(sign):
             return
         found, expected = self._next_token, sign if sign == END else f"'{sign}'"
+        # That parser calls a sign missing only if it would complete the whole expression. A colon would not.
         if found.text == END and sign != ":" and self._nesting == 1:
             raise self._error_at(found.start, f"Syntax error: missing {expected} at '{END}'")
+        # It calls a token extraneous if `sign` comes right after it. `_unread` ends with the next token.
         if found.text != END and self._unread[-2].text == sign:
             raise self._error_at(
                 found.start, f"Syntax error: extraneous input '{found.text}' expecting {expected}"

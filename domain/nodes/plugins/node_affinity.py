@@ -119,15 +119,17 @@ def describe_missing_labels(
 def _difference_of_other_nodes(
     shape: PodShape, difference: LabelDifference, nodes: Sequence[NodeFacts]
 ) -> Iterator[LabelDifference]:
-    """Yield how the nodes with the lacked labels differ, if they are as close and have another value.
+    """Yield a second reading of a selector that no node matches, if there is an equally good one.
 
-    Then either label can be the wrong one: the pool that a Pod selects may have got a new driver version.
+    Say that a Pod selects pool=a and driver=1. Pool a has driver=2, so `difference` blames the driver. But
+    pool b has driver=1, so the pool can just as well be the wrong label.
     """
     others = [node for node in nodes if selects_labels(difference.lacked, node.labels)]
     other = find_unmet_node_labels(shape, others)
     if other is None or len(other.lacked) != len(difference.lacked):
-        return
-    if all(any(one.key in node.labels for node in other.nearest) for one in other.lacked):
+        return  # these nodes are not equally close to the selector
+    has_other_values = all(any(one.key in node.labels for node in other.nearest) for one in other.lacked)
+    if has_other_values:
         yield other._replace(met_elsewhere=other.lacked)
 
 

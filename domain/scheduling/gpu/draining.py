@@ -200,18 +200,25 @@ def soonest_tree_placement(
         (each.expected_end(now), each.pod) for node in among for each in forecast.ending_pods(node, gang)
     ]
     others.sort(key=lambda each: (each[0], each[1].arrival))
-    ends, ending, gone = [HAS_ROOM], [], 0
+    ends, ending = [HAS_ROOM], []
     for end, some in groupby(others, key=lambda each: each[0]):
         ends.append(end)
         ending.append(DisruptionUnit(UnitKind.POD, 0, tuple(pod for _, pod in some)))
 
-    def place_after_pods_end(count: int, tree: GroupToTry = root) -> list[PlacedPod]:
-        nonlocal gone
-        change = remove_victims_from_usage if count > gone else restore_victims_to_usage
-        change(state, usage, ending[min(gone, count) : max(gone, count)], rules=rules)
-        gone = count
+    units_removed = 0
+
+    def place_after_pods_end(units: int, tree: GroupToTry = root) -> list[PlacedPod]:
+        """Return the places of `tree` if the first `units` have ended; none if it does not fit then."""
+        nonlocal units_removed
+        # `usage` is as the last call left it, so only the difference is removed or restored.
+        if units > units_removed:
+            remove_victims_from_usage(state, usage, ending[units_removed:units], rules=rules)
+        else:
+            restore_victims_to_usage(state, usage, ending[units:units_removed], rules=rules)
+        units_removed = units
         outcome = fit_tree(state, tree, usage)
-        unassume_placed_pods(placed := outcome.placed if outcome.succeeded else [], usage)
+        placed = outcome.placed if outcome.succeeded else []
+        unassume_placed_pods(placed, usage)
         return placed
 
     # 2. If the gang fits without all units, find by bisection how many units must end.

@@ -316,6 +316,10 @@ class _HoldReview:
         return kept_capacity_reservations(self._state, self._policy, self.now)
 
     def kept_capacity_closed_to(self, entity: Entity) -> list[NodeReservation]:
+        """Return the capacity that is kept for lost members, and that `entity` may not hold.
+
+        A higher priority may hold only those nodes that a reservation names as `yielding`.
+        """
         return [
             share
             for each in self._kept_capacity_reservations

@@ -79,12 +79,17 @@ def _moves(supply: Supply, wanted: Sequence[int], steps: Steps) -> Iterator[Numb
 
 
 def _follow_mix(mix: Sequence[Share], nodes: Numbers, combinations: int) -> Numbers:
-    """Share out `nodes` among the assignments of a mix, by their weights."""
-    taken, weight = np.zeros(combinations, dtype=np.int64), sum(share.weight for share in mix)
+    """Share out `nodes` by the weights of a mix, and return how many of them get each combination.
+
+    Each share takes its part of what is left. So the last takes the rest, and rounding loses no node.
+    """
+    taken = np.zeros(combinations, dtype=np.int64)
+    nodes_left, weight_left = nodes, sum(share.weight for share in mix)
     for share in mix:
-        some = _share_of(nodes, share.weight * _WHOLE // weight)
+        some = _share_of(nodes_left, share.weight * _WHOLE // weight_left)
         taken[share.lines] += some
-        nodes, weight = nodes - some, weight - share.weight
+        nodes_left = nodes_left - some
+        weight_left -= share.weight
     return taken
 
 

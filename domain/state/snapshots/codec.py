@@ -41,9 +41,9 @@ _PLAIN_FORMAT = 21
 so a prune does not take away the way back to that release."""
 
 SNAPSHOT_FORMAT = FORMAT + 2
-"""The version of a store's snapshots; others are not used. Those up to 21 were folded without a check of the
-events' hashes, those of 22 lack the Workloads of groups, and those of 23 lack the gated preemptors and why
-gangs are short."""
+"""The version of a store's snapshots; others are not used. It grows with `FORMAT`, but is two ahead, since it
+has also grown twice without a new encoding: snapshots up to 21 were folded without a check of the events'
+hashes, and those of 22 lack the Workloads of groups."""
 
 LAYOUT_DIGEST = "8b3d4ed8fc34c1b7"
 """A digest of the fields and types of all structs in this FORMAT. A test fails if one of them changes."""
@@ -82,6 +82,7 @@ class _EncodedState(msgspec.Struct, array_like=True, kw_only=True):
     nodes: list[tuple[NodeRecord, NodeFacts]]
     priority_classes: dict[str, PriorityClassFacts]
     kept: dict[str, list[StoredObject]]
+    """`State.other_objects`, by kind."""
     budgets: list[DisruptionBudget]
     namespaces: dict[str, dict[str, str]]
     entities: list[Entity]
@@ -129,15 +130,15 @@ def format_of(state: State) -> int:
 
 def encode_state(state: State) -> bytes:
     """Encode `state` as bytes. Equal States give equal bytes, whatever events led to them."""
-    image = _to_encoded_state(state)
+    encoded = _to_encoded_state(state)
     # The specs move from the Pods' column into columns of their own, which are more compact.
-    image.specs = SpecColumns.of(image.pods.specs.values)
-    image.pods.specs.values = []
-    image.read_objects = {
+    encoded.specs = SpecColumns.of(encoded.pods.specs.values)
+    encoded.pods.specs.values = []
+    encoded.read_objects = {
         kind: [objects[key] for key in sorted(objects)]
         for kind, objects in sorted(state.read_objects.items())
     }
-    return _encode(image)
+    return _encode(encoded)
 
 
 def copy_state(state: State) -> State:
@@ -146,11 +147,11 @@ def copy_state(state: State) -> State:
     The copy shares the Pod specs, which are immutable and can be most of a State. Volumes, devices and the
     objects that are only read are copied directly, too, which saves encoding and parsing them.
     """
-    image = _to_encoded_state(state)
-    specs = image.pods.specs.values
-    image.pods.specs.values = []
+    encoded = _to_encoded_state(state)
+    specs = encoded.pods.specs.values
+    encoded.pods.specs.values = []
     claims = ClaimIndex(state.volumes.copy(), state.devices.copy())
-    copy = _decode_and_rebuild(_encode(image), pod_specs=specs, claims=claims)
+    copy = _decode_and_rebuild(_encode(encoded), pod_specs=specs, claims=claims)
     copy.read_objects = {kind: objects.copy() for kind, objects in state.read_objects.items()}
     return copy
 
@@ -158,7 +159,7 @@ def copy_state(state: State) -> State:
 def _to_encoded_state(state: State) -> _EncodedState:
     # Pods, groups and nodes keep their order, which is that of their arrival. Where the order of a dict only
     # shows which events led to it, it is sorted, so that equal States give equal bytes.
-    image = _EncodedState(
+    encoded = _EncodedState(
         format=format_of(state),
         position=state.position,
         at=state.at,
@@ -193,14 +194,14 @@ def _to_encoded_state(state: State) -> _EncodedState:
     # possible. They encode a window's State again, and refuse it if the bytes differ.
     if gated or short:
         return _EncodedStateWithGangTimes(
-            **msgspec.structs.asdict(image),
+            **msgspec.structs.asdict(encoded),
             workloads=workloads,
             gated_preemptors=gated,
             short_by_binding=short,
         )
     if workloads:
-        return _EncodedStateWithWorkloads(**msgspec.structs.asdict(image), workloads=workloads)
-    return image
+        return _EncodedStateWithWorkloads(**msgspec.structs.asdict(encoded), workloads=workloads)
+    return encoded
 
 
 def decode_state(body: bytes) -> State:
@@ -214,76 +215,79 @@ def _decode_and_rebuild(
     """Build a State from `body`. A copy brings its `pod_specs` and `claims` along."""
     # 1. Decode the records.
     try:
-        image = _decode(body)
-        composites, groups = image.composites.read(), image.groups.read()
+        encoded = _decode(body)
+        composites, groups = encoded.composites.read(), encoded.groups.read()
         specs = SpecCache()
-        if image.specs is not None:
-            pod_specs = image.specs.read(specs.intern_spec)
+        if encoded.specs is not None:
+            pod_specs = encoded.specs.read(specs.intern_spec)
         if not pod_specs:  # up to version 9, they are in the Pods' column
-            pod_specs = [specs.intern_spec(spec) for spec in image.pods.specs.values]
-        image.pods.specs.values = pod_specs
+            pod_specs = [specs.intern_spec(spec) for spec in encoded.pods.specs.values]
+        encoded.pods.specs.values = pod_specs
         # To save memory, a Pod shares the strings that name its group and its node with these objects.
-        names = (*image.groups.keys, *(record.key for record, _ in image.nodes))
-        pods = image.pods.read({name: name for name in names})
+        names = (*encoded.groups.keys, *(record.key for record, _ in encoded.nodes))
+        pods = encoded.pods.read({name: name for name in names})
     except (msgspec.DecodeError, ValueError) as error:
         raise CorruptLog(f"not a state: {error}") from error
-    if image.format not in READABLE_FORMATS:
+    if encoded.format not in READABLE_FORMATS:
         raise CorruptLog(
-            f"a state of format {image.format}, not {FORMAT}: if a later release has pruned or exported "
+            f"a state of format {encoded.format}, not {FORMAT}: if a later release has pruned or exported "
             "this log, upgrade ganger"
         )
     # 2. The configuration comes first, since it decides how nodes and Pods are counted.
     state = State()
-    state.position, state.at = image.position, image.at
-    state.configure(image.config)
-    state.listed = set(image.listed)
-    if image.observed is not None:
-        state.set_observed_cluster(image.observed)
+    state.position, state.at = encoded.position, encoded.at
+    state.configure(encoded.config)
+    state.listed = set(encoded.listed)
+    if encoded.observed is not None:
+        state.set_observed_cluster(encoded.observed)
     state.specs = specs
     # 3. Add groups, nodes, and the records that need no index.
-    state.nodes.pods_on_nodes.namespaces.update(image.namespaces)
-    if image.workloads:
+    state.nodes.pods_on_nodes.namespaces.update(encoded.namespaces)
+    if encoded.workloads:
         for group in (*composites, *groups):
-            group.workload = image.workloads.get(group.subject)
+            group.workload = encoded.workloads.get(group.subject)
     state.load_groups((*composites, *groups))
     state.deleting_groups = {group.key: None for group in groups if group.deletion is not None}
-    for record, facts in image.nodes:
+    for record, facts in encoded.nodes:
         state.node_records[record.key] = record
         state.nodes.put(facts)
-    state.absent = image.absent
-    _load_records_of_gpu_policy(state, image)
+    state.absent = encoded.absent
+    _load_records_of_gpu_policy(state, encoded)
     state.read_objects = {
-        kind: {read.key: read for read in objects} for kind, objects in image.read_objects.items()
+        kind: {read.key: read for read in objects} for kind, objects in encoded.read_objects.items()
     }
-    state.other_objects = {kind: {kept.key: kept for kept in objects} for kind, objects in image.kept.items()}
+    state.other_objects = {
+        kind: {kept.key: kept for kept in objects} for kind, objects in encoded.kept.items()
+    }
     if claims is None:
         _load_volumes_and_devices(state)
     else:
         state.claims = claims
     # 4. Add the Pods. Each is counted in its group, on its node and for its claims, so those must be there.
-    state.load_pods(pods, image.pods)
+    state.load_pods(pods, encoded.pods)
     derive_daemon_nominations(state)
-    state.priority_classes = image.priority_classes
-    state.budgets = {budget.key: budget for budget in image.budgets}
+    state.priority_classes = encoded.priority_classes
+    state.budgets = {budget.key: budget for budget in encoded.budgets}
     # 5. The queue comes last, since what a refused entity waits for is derived from its Pods.
-    state.queue.last_changes[: len(image.last_changes)] = image.last_changes  # old formats have fewer kinds
-    for entity in image.entities:
+    # Old formats have fewer kinds of changes.
+    state.queue.last_changes[: len(encoded.last_changes)] = encoded.last_changes
+    for entity in encoded.entities:
         is_untried = entity.verdict is LastOutcome.UNTRIED
         state.queue.put(entity, None if is_untried else refused_request_of(state, entity))
     return state
 
 
-def _load_records_of_gpu_policy(state: State, image: _EncodedStateWithGangTimes) -> None:
-    state.gpu.vacancies = image.vacancies
-    state.gpu.lost_replicas = image.lost_replicas
-    state.gpu.gated_preemptors = image.gated_preemptors
-    state.gpu.short_by_binding = image.short_by_binding
-    state.gpu.holds = image.holds
-    state.gpu.turns = image.turns
-    state.gpu.setbacks = image.setbacks
-    state.gpu.jobs = image.jobs
-    state.gpu.ahead = image.ahead
-    state.gpu.failures = image.failures
+def _load_records_of_gpu_policy(state: State, encoded: _EncodedStateWithGangTimes) -> None:
+    state.gpu.vacancies = encoded.vacancies
+    state.gpu.lost_replicas = encoded.lost_replicas
+    state.gpu.gated_preemptors = encoded.gated_preemptors
+    state.gpu.short_by_binding = encoded.short_by_binding
+    state.gpu.holds = encoded.holds
+    state.gpu.turns = encoded.turns
+    state.gpu.setbacks = encoded.setbacks
+    state.gpu.jobs = encoded.jobs
+    state.gpu.ahead = encoded.ahead
+    state.gpu.failures = encoded.failures
 
 
 def _load_volumes_and_devices(state: State) -> None:
