@@ -288,10 +288,12 @@ class _Follower:
             bookmarks.put(bookmarks.marks[-1]._replace(is_done=True))
 
     def _keep(self, appointment: _Appointment) -> None:
-        state, case, found = self._examine(appointment)
+        state, case, examination = self._examine(appointment)
+        found = examination if examination is not None and examination.explains_wait else None
         if appointment.is_foreign and is_same_cause(self.parts[-1].examination, found):
             self._calm_until = appointment.turn.now + CALM_US
-        self._note(appointment.turn, found)
+        if not self._is_end_of_backoff(examination):
+            self._note(appointment.turn, found)
         self._cutter.note(found, appointment.turn.position, appointment.position)
         self._state = None
         if state is not None and case is not None and found is not None:
@@ -329,7 +331,7 @@ class _Follower:
             state = self._sweep.state_at(at.position)
             case = self._wait.case_in(state, at.now or state.at)
             found = None if case is None else self._examine_once(case, at.turn)
-            return state, case, found if found is not None and found.explains_wait else None
+            return state, case, found
         return None, None, None
 
     def _examine_once(self, case: Case, turn: Moment) -> Examination:
@@ -341,6 +343,15 @@ class _Follower:
             bookmarks.ahead[moment] = found
         return found
 
+    def _is_end_of_backoff(self, found: Examination | None) -> bool:
+        """Whether the job only waits for ganger's next attempt, which belongs to the cause of its rejection.
+
+        If that attempt is in the same burst, the examination finds that the job has started.
+        """
+        if found is None or not self.parts or self._sweep.cluster.state.is_observe_only:
+            return False
+        return found.code == Code.SCHEDULING_FITS_NOW or found.outlook is None
+
     def _note(self, turn: Moment, found: Examination | None) -> None:
         """Begin a part at `turn` if the cause is new."""
         parts = self.parts
@@ -348,9 +359,6 @@ class _Follower:
             if found is not None and found.code == Code.SCHEDULING_MINIMUM and not self._wait.is_over:
                 parts[-1].recount = found
             return
-        fits_now = found is not None and found.code == Code.SCHEDULING_FITS_NOW
-        if parts and fits_now and not self._sweep.cluster.state.is_observe_only:
-            return  # ganger's backoff of a few seconds belongs to the cause of the rejection
         if parts and self._is_in_burst_of_cause(turn) and not self._has_attempt_before(turn):
             # That cause did not outlast its burst.
             turn, self._search = parts.pop().first, None

@@ -259,11 +259,18 @@ ACTIONS = st.one_of(
     st.integers(1, 3).map(lambda count: ("apply", group("g", count))),
     st.sampled_from([("delete", POD_GROUP, "g"), ("apply", node("m", cpu="1"))]),
 )
+RUN_OF_AN_INSTANT = [
+    (("delete", POD, "r1"), 0),
+    (("apply", member("c")), 1),
+    (("delete", POD, "a"), 0),
+    (("apply", pod("r1", cpu="1")), 0),
+]
 
 
 @pytest.mark.slow
 @given(st.lists(st.tuples(ACTIONS, st.sampled_from([0, 1, 45])), min_size=8, max_size=25))
 @example(actions=[(("delete", POD, "b"), 45), (("apply", member("b")), 0)]).via("a rejection at the end")
+@example(actions=RUN_OF_AN_INSTANT)
 def test_counts_and_durations_in_story_match_logged_events(tmp_path_factory, actions):
     with closing(open_store(str(tmp_path_factory.mktemp("story") / "s.db"), create=True)) as store:
         world = World(store)
