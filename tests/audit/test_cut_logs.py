@@ -52,6 +52,7 @@ REJECTED_AT_ONCE = [Step("rival", seconds=0), Step("member", cpu=1, seconds=0), 
 REJECTED_FOR_ROOM = [Step("rival", cpu=4), Step("member"), Step("member", seconds=0)]
 CORDON = Step("node", flag=True, seconds=0)
 LATER = [Step("verdict"), Step("single")]
+NEW_VERDICT = [Step("member", seconds=0), Step("verdict"), Step("verdict", flag=True, seconds=0)]
 LATE_CAUSE = [Step("single"), Step("verdict"), Step("node"), Step("rival", cpu=4), Step("verdict", flag=True)]
 
 
@@ -156,6 +157,7 @@ def assert_stays(cut, whole):
 @example(kind=Simulated, steps=[*REJECTED_AT_ONCE, Step("node", "n2")], share=0.75)
 @example(kind=Simulated, steps=[*REJECTED_FOR_ROOM, CORDON, *LATER], share=1)
 @example(kind=Simulated, steps=[*REJECTED_FOR_ROOM, CORDON, Step("end", seconds=1), *LATER], share=1)
+@example(kind=Observed, steps=[CORDON, *NEW_VERDICT, Step("member", seconds=0)], share=0)
 def test_later_events_change_no_finding(tmp_path_factory, kind, steps, share):
     with closing(open_new_store(tmp_path_factory.mktemp("cut") / "log.db")) as store:
         world = kind(store)

@@ -292,8 +292,7 @@ class _Follower:
         found = examination if examination is not None and examination.explains_wait else None
         if appointment.is_foreign and is_same_cause(self.parts[-1].examination, found):
             self._calm_until = appointment.turn.now + CALM_US
-        if not self._is_end_of_backoff(examination):
-            self._note(appointment.turn, found)
+        self._note(self._holds_from(appointment.turn, examination), found)
         self._cutter.note(found, appointment.turn.position, appointment.position)
         self._state = None
         if state is not None and case is not None and found is not None:
@@ -343,14 +342,16 @@ class _Follower:
             bookmarks.ahead[moment] = found
         return found
 
-    def _is_end_of_backoff(self, found: Examination | None) -> bool:
-        """Whether the job only waits for ganger's next attempt, which belongs to the cause of its rejection.
+    def _holds_from(self, turn: Moment, examination: Examination | None) -> Moment:
+        """Return the moment from which an examination counts, which is usually its turn.
 
-        If that attempt is in the same burst, the examination finds that the job has started.
+        But a job can start at the end of the turn's burst, and be stopped at once. Until then, it has waited.
         """
-        if found is None or not self.parts or self._sweep.cluster.state.is_observe_only:
-            return False
-        return found.code == Code.SCHEDULING_FITS_NOW or found.outlook is None
+        if examination is None or examination.outlook is not None:
+            return turn  # the job has not started
+        if not self.parts or examination.at <= turn.now:
+            return turn
+        return Moment(self._sweep.times.position_at(examination.at - 1) + 1, examination.at)
 
     def _note(self, turn: Moment, found: Examination | None) -> None:
         """Begin a part at `turn` if the cause is new."""
@@ -359,6 +360,9 @@ class _Follower:
             if found is not None and found.code == Code.SCHEDULING_MINIMUM and not self._wait.is_over:
                 parts[-1].recount = found
             return
+        fits_now = found is not None and found.code == Code.SCHEDULING_FITS_NOW
+        if parts and fits_now and not self._sweep.cluster.state.is_observe_only:
+            return  # ganger's backoff of a few seconds belongs to the cause of the rejection
         if parts and self._is_in_burst_of_cause(turn) and not self._has_attempt_before(turn):
             # That cause did not outlast its burst.
             turn, self._search = parts.pop().first, None
@@ -371,12 +375,12 @@ class _Follower:
         parts.append(WaitPart(turn, found, is_sketch=is_ahead and bool(parts)))
 
     def _has_attempt_before(self, turn: Moment) -> bool:
-        """Whether the last part has a rejection before a turn, in a cluster that is not only recorded.
+        """Whether the last cause explains a rejection before a turn, in a cluster that is not only recorded.
 
         An attempt cannot have failed for a cause that came later. A recorded verdict can, since a recorder
         may see it before the change that led to it.
         """
-        if self._sweep.cluster.state.is_observe_only:
+        if self._sweep.cluster.state.is_observe_only or self.parts[-1].examination is None:
             return False
         own = self._wait.turns.events_in(self.parts[-1].first.position - 1, turn.position - 1)
         return any(event.reasons is not None for event in own)

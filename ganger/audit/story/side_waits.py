@@ -8,6 +8,7 @@ its Pods get nodes, with another cause, or with the period around it.
 from bisect import bisect, bisect_left
 from collections.abc import Callable
 from dataclasses import replace
+from itertools import zip_longest
 
 from ganger.audit.periods.examination import Examination
 from ganger.audit.periods.items import PeriodActivity
@@ -43,8 +44,8 @@ class SideWaits:
 
     def waits(self) -> list[StoryWait]:
         self._end_with_its_period(LATEST)
-        for wait in self._waits:
-            self._take_rejections(wait)
+        for wait, following in zip_longest(self._waits, self._waits[1:]):
+            self._take_rejections(wait, following)
         return self._waits
 
     def wait_until_instant_end(self) -> list[StoryWait]:
@@ -99,12 +100,15 @@ class SideWaits:
         if (wait := self._open) is not None:
             wait.end, wait.ending, wait.period.until, self._open = end, ending, end.now, None
 
-    def _take_rejections(self, wait: StoryWait) -> None:
+    def _take_rejections(self, wait: StoryWait, following: StoryWait | None) -> None:
         if self._job.periods:
             around = self._job.period_at(wait.period.position)
+            end = wait.end.position if wait.end else LATEST
+            if following is not None:  # it can begin in the last instant of the period that ends this wait
+                end = min(end, following.period.position)
             first, last = (
                 bisect_left(around.rejections, position, key=lambda each: each.position)
-                for position in (wait.period.position, wait.end.position if wait.end else LATEST)
+                for position in (wait.period.position, end)
             )
             wait.period.rejections = around.rejections[first:last]
 

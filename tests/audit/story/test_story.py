@@ -265,12 +265,38 @@ RUN_OF_AN_INSTANT = [
     (("delete", POD, "a"), 0),
     (("apply", pod("r1", cpu="1")), 0),
 ]
+REJECTED_AFTER_THE_CAUSE_CHANGED = [
+    (("apply", pod("r2", cpu="1", priorityClassName="high")), 0),
+    (("apply", member("c")), 45),
+    (("apply", group("g", 1)), 2),
+    (("apply", pod("r3", cpu="1", priorityClassName="high")), 1),
+    (("delete", POD, "r2"), 1),
+]
+PREEMPTED_AS_IT_STARTS = [
+    (("delete", POD, "r1"), 1),
+    (("apply", pod("r3", cpu="1", priorityClassName="high")), 1),
+    (("apply", group("g", 1)), 45),
+]
+SPARE_POD_AT_THE_END_OF_A_RUN = [
+    (("apply", member("c")), 45),
+    (("apply", group("g", 1)), 2),
+    (("apply", pod("r3", cpu="1", priorityClassName="high")), 1),
+    (("apply", node("m", cpu="1")), 1),
+    (("delete", POD, "r1"), 1),
+    (("apply", group("g", 3)), 0),
+]
 
 
 @pytest.mark.slow
 @given(st.lists(st.tuples(ACTIONS, st.sampled_from([0, 1, 45])), min_size=8, max_size=25))
 @example(actions=[(("delete", POD, "b"), 45), (("apply", member("b")), 0)]).via("a rejection at the end")
 @example(actions=RUN_OF_AN_INSTANT)
+@example(actions=[*REJECTED_AFTER_THE_CAUSE_CHANGED, (("apply", member("a")), 45)])
+@example(
+    actions=[*REJECTED_AFTER_THE_CAUSE_CHANGED, (("delete", POD, "r1"), 1), (("apply", group("g", 2)), 0)]
+)
+@example(actions=SPARE_POD_AT_THE_END_OF_A_RUN)
+@example(actions=PREEMPTED_AS_IT_STARTS)
 def test_counts_and_durations_in_story_match_logged_events(tmp_path_factory, actions):
     with closing(open_store(str(tmp_path_factory.mktemp("story") / "s.db"), create=True)) as store:
         world = World(store)
@@ -284,9 +310,13 @@ def test_counts_and_durations_in_story_match_logged_events(tmp_path_factory, act
                 assert world.cluster.position == position  # such as a Pod that does not exist
         story, now = world.story(), world.clock.now()
         log = [world.cluster.event(each + 1) for each in range(world.cluster.position)]
+        lives = {
+            uid: build_story_page(Excerpt(world.cluster, Ref.parse(GANG), uid=uid)).life
+            for uid in {each.uid for each in story.items}
+        }
     own = [each for each in log if GANG in ev.subjects_of_event(each.payload)]
     _check_pod_counts(story.items, own)
-    _check_waits(story.items, own, log)
+    _check_waits(story.items, lives, own, log)
     uids = [
         msgspec.json.decode(e.payload.object)["metadata"]["uid"]
         for e in own
@@ -309,7 +339,7 @@ def _check_pod_counts(items, own):
         assert 0 <= missing <= (logged["PodEvicted"] if name == "PodDeleted" else 0)
 
 
-def _check_waits(items, own, log):
+def _check_waits(items, lives, own, log):
     failed = [e for e in own if isinstance(e.payload, ev.GroupAttempted) and e.payload.outcome != "scheduled"]
     rows = [each for each in items if each.type == "GroupAttempted"]
     assert [_number(r"(\d+) rejection", each.text) for each in rows] == [each.count for each in rows]
@@ -320,7 +350,10 @@ def _check_waits(items, own, log):
         ends = (e for e in own if e.position > row.position and isinstance(e.payload, ev.PodBound))
         if "it started" not in row.text or "used the needed resources" not in row.text:
             continue
-        begin, end = log[row.position - 1], next(ends)
+        begin, end = log[row.position - 1], next(ends, None)
+        if end is None:  # a gang that has bound Pods can also start because its minimum is lowered
+            assert any(e.position > row.position and isinstance(e.payload, ev.PodGroupUpdated) for e in own)
+            continue
         if any(
             isinstance(e.payload, ev.PodBound | ev.PodDeleted | ev.Deleted)
             for e in own
@@ -335,7 +368,18 @@ def _check_waits(items, own, log):
             elif isinstance(event.payload, ev.PodBound) and created[event.payload.pod] > own[0].at:
                 later.add(event.payload.uid)
         assert _number(r"(\d+) later job", row.text) == len(later - urgent), row.text
-        assert end.at == begin.at or row.text.startswith(f"waited {format_two_units(end.at - begin.at)}.")
+        # Another job can change the cause, and so begin the row's wait, before the next rejection.
+        *_, period = (each for each in lives[row.uid].periods if each.position <= row.position)
+        since = log[period.position - 1].at
+        until = _end_of_wait(own, end)
+        assert until == since or re.match(f"waited {format_two_units(until - since)}(\\.| since)", row.text)
+
+
+def _end_of_wait(own, binding):
+    """Return when the gang began to run. A run that ends in the instant of its binding does not count."""
+    times = sorted({each.at for each in own if each.at >= binding.at})
+    runs = (at for at in times if _time_with_minimum([each for each in own if each.at <= at], at + 1))
+    return next(runs, binding.at)
 
 
 def _number(pattern, text):
