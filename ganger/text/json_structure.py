@@ -4,6 +4,12 @@ from collections.abc import Iterator
 from itertools import accumulate
 from typing import Final
 
+MAX_LINE_DEPTH: Final = 1000
+"""Levels of nesting in a line of a log or a stream.
+
+It is Python's limit on recursion, so no release has stored a deeper line.
+"""
+
 _CHUNK_BYTES: Final = 1 << 20
 _NO_STRUCTURE: Final = bytes(set(range(256)) - set(b'"[]{},'))
 _DEPTH_STEPS: Final = bytes.maketrans(b"[{]}", b"\x01\x01\xff\xff")

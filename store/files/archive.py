@@ -22,7 +22,7 @@ from ganger.store.chain import EMPTY_HEAD, ChainChecker, LogHead, StoredEvent
 from ganger.store.errors import BadArchive, StoreError
 from ganger.store.log import EventLog
 from ganger.store.verify import Progress
-from ganger.text.json_structure import is_nested_deeper
+from ganger.text.json_structure import MAX_LINE_DEPTH, is_nested_deeper
 
 FORMAT: Final = "ganger-log"
 VERSION: Final = 1
@@ -31,8 +31,6 @@ WINDOW_VERSION: Final = 2
 """The format version of a log that begins at a state, or that is redacted."""
 PROGRESS_INTERVAL: Final = 2000
 """Events between two reports of progress."""
-MAX_DEPTH: Final = 1000
-"""Levels of nesting in a line. It is Python's limit on recursion, so no release has stored a deeper one."""
 
 
 _GZIP: Final = b"\x1f\x8b"
@@ -240,8 +238,8 @@ def _number_lines(source: Iterable[bytes]) -> Iterator[tuple[int, bytes]]:
 
 
 def decode_file_line[Form](line: bytes, form: type[Form]) -> Form:
-    """Parse a line of a file. Raises msgspec.DecodeError, also if it has more than `MAX_DEPTH` levels."""
-    if is_nested_deeper(line, MAX_DEPTH):  # the decoder's own limit depends on the version of Python
+    """Parse a line of a file. Raises msgspec.DecodeError, also if it has more than `MAX_LINE_DEPTH` levels."""
+    if is_nested_deeper(line, MAX_LINE_DEPTH):  # the decoder's own limit depends on the version of Python
         raise msgspec.DecodeError(TOO_DEEP)
     return decode_json(line, form)
 
@@ -394,8 +392,10 @@ def _parse_events(
 
 
 def _split_line_and_hash(raw: bytes, middle: bytes, number: int, position: int | None) -> tuple[bytes, bytes]:
-    if is_nested_deeper(raw, MAX_DEPTH):
-        raise BadArchive(f"{TOO_DEEP}: the limit is {MAX_DEPTH:,} levels", line=number, position=position)
+    if is_nested_deeper(raw, MAX_LINE_DEPTH):
+        raise BadArchive(
+            f"{TOO_DEEP}: the limit is {MAX_LINE_DEPTH:,} levels", line=number, position=position
+        )
     digest = raw[len(_PREFIX) : _EVENT_OFFSET - len(middle)]
     if raw[:_EVENT_OFFSET] == _PREFIX + digest + middle and raw.endswith(b"}\n"):
         with contextlib.suppress(ValueError):

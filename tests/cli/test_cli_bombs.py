@@ -56,7 +56,7 @@ pytestmark = [
 ]
 
 
-@pytest.mark.slow(ci_one_in=3)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "pieces"),
     [
@@ -93,7 +93,7 @@ def test_compression_bomb_dump_is_rejected_by_size_or_expansion_ratio(tmp_path, 
     assert text in refusal(tmp_path, "why", "p", "-f", "bomb")
 
 
-@pytest.mark.slow(ci_one_in=3)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "pieces", "text"),
     [
@@ -120,7 +120,7 @@ def test_compression_bomb_dump_is_rejected_by_size_or_expansion_ratio(tmp_path, 
         pytest.param(
             ["log", "import"],
             [WATCHED, b'a"},"spec":{"a":', b"[" * 5000, b"]" * 5000, b"}}}\n"],
-            "line 1, column 1091: exceeded maximum nesting depth",
+            "line 1: it is nested too deep: the limit is 1,000 levels",
             id="a deep object of a stream",
         ),
     ],

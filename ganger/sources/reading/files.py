@@ -13,6 +13,7 @@ from typing import Any, BinaryIO, Final, Literal
 
 import msgspec
 
+from ganger.domain.events.envelope import TOO_DEEP
 from ganger.domain.kube.times import SECOND
 from ganger.interpreting.observing.observer import Change, Observation
 from ganger.sources.audit.entries import is_audit_log
@@ -33,6 +34,7 @@ from ganger.sources.saved.messages import LOGS_MARKER
 from ganger.sources.saved.reader import SavedFiles, is_folder_or_archive, read_saved_files
 from ganger.store.errors import BadArchive
 from ganger.store.files.compression import MAX_FILE_BYTES, open_archive, read_lines
+from ganger.text.json_structure import MAX_LINE_DEPTH, is_nested_deeper
 lazy from ganger.sources.reading.audit_logs import AuditLog, open_audit_log
 
 _SNIFF_LINES: Final = 1000
@@ -195,6 +197,8 @@ def _decode_lines(file: BinaryIO, name: str, form: Any) -> Iterator[tuple[Any, s
     for number, line in enumerate(read_lines(file), 1):
         if line.strip():
             place = f"{name}, line {number}"
+            if is_nested_deeper(line, MAX_LINE_DEPTH):
+                raise BadSource(f"{place}: {TOO_DEEP}: the limit is {MAX_LINE_DEPTH:,} levels")
             try:
                 yield decode(line), place
             except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
