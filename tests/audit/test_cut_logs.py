@@ -118,13 +118,17 @@ def findings_in_stories(cluster, last):
     for job in JOBS:
         excerpt = Excerpt(cluster, Ref.parse(job), until=ExcerptBound(last.at, last.position))
         times = [each.at for each in excerpt.events()]
+        attempts = [each for each in excerpt.events() if each.type == "GroupAttempted"]
         for item in build_story_page(excerpt).items:
+            began = parse_rfc3339(item.time)
             if item.type == "GroupAttempted":
-                found[job, item.position] = item.findings
+                # A single Pod can be tried again at once. Such attempts share the findings of the last one.
+                shared = max((each.position for each in attempts if each.at < began + SECOND), default=0)
+                found[job, item.position, "with", shared] = item.findings
             elif item.type == "VerdictObserved":
-                if last.at - parse_rfc3339(item.time) > 2 * MAX_PAUSE_US:
+                if last.at - began > 2 * MAX_PAUSE_US:
                     found[job, item.position] = item.findings
-            elif item.findings and last.at - times[-1] > 2 * MAX_PAUSE_US:
+            elif item.findings and last.at - max(began, times[-1]) > 2 * MAX_PAUSE_US:
                 found[job, item.position, item.count] = item.findings  # a wait follows its last event
     return found
 

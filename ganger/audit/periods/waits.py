@@ -449,7 +449,7 @@ class _Follower:
         if self._is_repair(turn, settled, is_rejected=bool(rejections)):
             return None
         if rejections:
-            # The shortest backoff is as long as a burst. A retry after it may have another cause.
+            # A gang's shortest backoff is as long as a burst. A retry after it may have another cause.
             before_retry = [each for each in rejections if each.at - rejections[0].at < BURST_US]
             end = end_of_decision(self._log, before_retry[-1].position)
         if self._sweep.cluster.state.is_observe_only and end != wait.last:
