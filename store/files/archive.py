@@ -238,7 +238,7 @@ def _number_lines(source: Iterable[bytes]) -> Iterator[tuple[int, bytes]]:
 
 
 def decode_file_line[Form](line: bytes, form: type[Form]) -> Form:
-    """Parse a line of a file. Raises msgspec.DecodeError, also if it has more than `MAX_LINE_DEPTH` levels."""
+    """Parse a line of a file. Raises msgspec.DecodeError, also beyond `MAX_LINE_DEPTH` levels."""
     if is_nested_deeper(line, MAX_LINE_DEPTH):  # the decoder's own limit depends on the version of Python
         raise msgspec.DecodeError(TOO_DEEP)
     return decode_json(line, form)
