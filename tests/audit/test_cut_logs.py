@@ -152,16 +152,17 @@ def assert_stays(cut, whole):
             assert whole[key] == told, key
 
 
-@settings(max_examples=rounds(10, ci=60, full=1_000), deadline=None)
-@given(st.sampled_from([Simulated, Observed]), st.lists(STEPS, min_size=4, max_size=14), st.floats(0, 1))
-@example(kind=Simulated, steps=[*ENDLESS_LATECOMER, Step("end")], share=0.6)
-@example(kind=Observed, steps=[*ENDLESS_LATECOMER, Step("end")], share=0.7)
-@example(kind=Observed, steps=[*LATE_CAUSE, Step("node", "n2")], share=0.5)
-@example(kind=Observed, steps=[*LATE_MEMBER, Step("rival"), Step("rival", cpu=4), Step("rival")], share=0.8)
-@example(kind=Simulated, steps=[*REJECTED_AT_ONCE, Step("node", "n2")], share=0.75)
-@example(kind=Simulated, steps=[*REJECTED_FOR_ROOM, CORDON, *LATER], share=1)
-@example(kind=Simulated, steps=[*REJECTED_FOR_ROOM, CORDON, Step("end", seconds=1), *LATER], share=1)
-@example(kind=Observed, steps=[CORDON, *NEW_VERDICT, Step("member", seconds=0)], share=0)
+@pytest.mark.parametrize("kind", [Simulated, Observed])
+@settings(max_examples=rounds(5, ci=30, full=500), deadline=None)
+@given(st.lists(STEPS, min_size=4, max_size=14), st.floats(0, 1))
+@example(steps=[*ENDLESS_LATECOMER, Step("end")], share=0.6)
+@example(steps=[*ENDLESS_LATECOMER, Step("end")], share=0.7)
+@example(steps=[*LATE_CAUSE, Step("node", "n2")], share=0.5)
+@example(steps=[*LATE_MEMBER, Step("rival"), Step("rival", cpu=4), Step("rival")], share=0.8)
+@example(steps=[*REJECTED_AT_ONCE, Step("node", "n2")], share=0.75)
+@example(steps=[*REJECTED_FOR_ROOM, CORDON, *LATER], share=1)
+@example(steps=[*REJECTED_FOR_ROOM, CORDON, Step("end", seconds=1), *LATER], share=1)
+@example(steps=[CORDON, *NEW_VERDICT, Step("member", seconds=0)], share=0)
 def test_later_events_change_no_finding(tmp_path_factory, kind, steps, share):
     with closing(open_new_store(tmp_path_factory.mktemp("cut") / "log.db")) as store:
         world = kind(store)
