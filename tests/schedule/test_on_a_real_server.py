@@ -46,6 +46,10 @@ def log(store: str):
 def scheduler(shared: RealCluster, store: str, log) -> Iterator[subprocess.Popen[bytes]]:
     # The scenarios expect what a simulated cluster does, and that has the policy kube-scheduler.
     with shared.ganger(store, "--policy", "kube-scheduler", "--metrics-port", "0") as process:
+        # Wait until it watches. Its first list has the Pods of one second by name, and not in their order.
+        shared.create(pod("first", schedulerName="ganger"))
+        shared.wait_for(lambda pods: is_unschedulable(pods["first"]), "the scheduler has read the cluster")
+        shared.clear()
         yield process
         assert process.poll() is None, shared.notes()
     assert "Traceback" not in shared.notes()
