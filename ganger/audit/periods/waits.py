@@ -358,7 +358,9 @@ class _Follower:
         parts = self.parts
         if parts and is_same_cause(parts[-1].examination, found):
             if found is not None and found.code == Code.SCHEDULING_MINIMUM and not self._wait.is_over:
-                parts[-1].recount = found
+                counted = parts[-1].recount or parts[-1].examination
+                if counted is not None and counted.summary != found.summary:  # else its findings stay
+                    parts[-1].recount = found
             return
         fits_now = found is not None and found.code == Code.SCHEDULING_FITS_NOW
         if parts and fits_now and not self._sweep.cluster.state.is_observe_only:

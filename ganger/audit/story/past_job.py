@@ -236,8 +236,8 @@ class PastJob:
         return self._findings[position]
 
     def findings_of_wait(self, wait: StoryWait) -> list[Finding]:
-        """Return the findings at the beginning of a wait, with the jobs that held the room at that moment."""
-        if (found := wait.period.opening or wait.period.examination) is None:  # a side wait has no opening
+        """Return the findings of a wait's examination, with the jobs that held the room at that moment."""
+        if (found := wait.period.examination) is None:
             return []
         if (
             any(each.shortage for each in found.findings)
