@@ -291,6 +291,16 @@ def test_a_count_of_thousands_of_digits_is_answered_as_any_text_that_is_no_numbe
     assert verdicts("9" * 5000) == verdicts("many")
 
 
+@pytest.mark.parametrize("text", ["9" * 19, "many"])
+def test_a_job_whose_count_for_kueue_cannot_be_read_is_not_said_to_start(submit, text):
+    in_group = {QUEUE: "main", "kueue.x-k8s.io/pod-group-name": "g"}
+    member = lone_pod("a", 1, labels=in_group, annotations={"kueue.x-k8s.io/pod-group-total-count": text})
+    notes = {"kueue.x-k8s.io/job-min-parallelism": text}
+    partial_job = job(2, 1, of_job={"labels": {QUEUE: "main"}, "annotations": notes})
+    starts = [submit(cluster_of(*kueue(8)), each)[0].starts for each in (member, partial_job)]
+    assert starts == [None, None]
+
+
 def test_job_submitted_together_with_its_new_namespace_starts(submit):
     manifests = job(1, 1, of_job={"namespace": "new"}), thing("v1", "Namespace", "new", namespace="")
     assert verdict(submit(cluster_of(), *manifests)) == (True, None)
