@@ -160,6 +160,20 @@ def test_wait_is_not_examined_again_while_nothing_happens(live, read, examined):
     assert examined == ["g"]
 
 
+def test_order_of_blockers_follows_the_time_although_nothing_happens(live, read):
+    live.apply(job("stays", node="n1"), job("left", node="n2")).wait(10)
+    live.apply(group("g", 2), *(job(f"g-{each}", group="g") for each in range(2))).wait(600)
+    live.delete("Pod/default/left", grace=0).apply(job("came", node="n2"))
+
+    def blockers():
+        (wait,) = (each["period"] for each in read()["items"] if each["job"] == "PodGroup/default/g")
+        return [each.rpartition("/")[2] for each in wait["blockers"]]
+
+    assert blockers() == ["stays", "left", "came"]
+    live.wait(600)
+    assert blockers() == ["stays", "came", "left"]
+
+
 def test_wait_is_not_examined_again_while_other_jobs_come_and_go(live, read, examined):
     live.apply(job("a"), job("b"))
     live.wait(1)

@@ -47,11 +47,6 @@ class _Examined(NamedTuple):
     entries: list[Entry]
     waits: KeptWaits | None
 
-    @property
-    def may_change_with_time(self) -> bool:
-        lasting = (each.period for each in self.entries if each.period and each.period.until is None)
-        return any(each.examination is not None and each.examination.may_pass for each in lasting)
-
     def has_sketch(self, after: Moment, last: Moment) -> bool:
         return any(
             after < each.place <= last for each in self.entries if each.period and each.period.is_sketch
@@ -150,9 +145,9 @@ class SharedPeriodList:
         if name.touched <= known.frontier.head:
             if name not in roster.restless:
                 return False
-            is_quiet = known.frontier.final.position == self._frontier.head and not known.may_change_with_time
             if known.waits is not None and known.waits.is_watched:
-                return not is_quiet and known.has_entry(after, last)
+                return known.has_entry(after, last)  # time alone changes the order of its blockers
+            is_quiet = known.frontier.final.position == self._frontier.head
             if is_quiet and (known.waits is None or known.waits.lasting is None):
                 return False
         return known.frontier.final < last or known.has_entry(after, last)
