@@ -157,6 +157,7 @@ def test_wait_is_not_examined_again_while_nothing_happens(live, read, examined):
     for _ in range(3):
         page = read(f"cursor={page['cursor']}")
 
+    assert read()["items"]
     assert examined == ["g"]
 
 

@@ -142,6 +142,8 @@ def _entries_of_job(job: _Job, periods: JobPeriods, start: int) -> Iterator[Entr
 
 
 def _without_findings(period: Period) -> Period:
-    """Findings are large, and no item shows them."""
+    """Findings are large. Only those of a wait that lasts are still needed, to know if its cause may pass."""
+    if period.until is None:
+        return period
     found, opening = (each and each._replace(findings=()) for each in (period.examination, period.opening))
     return replace(period, examination=found, opening=opening)

@@ -47,6 +47,15 @@ class _Examined(NamedTuple):
     entries: list[Entry]
     waits: KeptWaits | None
 
+    @property
+    def may_change_with_time(self) -> bool:
+        """Whether a lasting wait can get another cause, or its blockers another order, without an event."""
+        lasting = (each.period for each in self.entries if each.period and each.period.until is None)
+        return any(
+            period.examination is not None and (period.examination.may_pass or len(period.blockers.users) > 1)
+            for period in lasting
+        )
+
     def has_sketch(self, after: Moment, last: Moment) -> bool:
         return any(
             after < each.place <= last for each in self.entries if each.period and each.period.is_sketch
@@ -145,9 +154,9 @@ class SharedPeriodList:
         if name.touched <= known.frontier.head:
             if name not in roster.restless:
                 return False
+            is_quiet = known.frontier.final.position == self._frontier.head and not known.may_change_with_time
             if known.waits is not None and known.waits.is_watched:
-                return known.has_entry(after, last)  # time alone changes the order of its blockers
-            is_quiet = known.frontier.final.position == self._frontier.head
+                return not is_quiet and known.has_entry(after, last)
             if is_quiet and (known.waits is None or known.waits.lasting is None):
                 return False
         return known.frontier.final < last or known.has_entry(after, last)
