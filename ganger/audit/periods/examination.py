@@ -14,6 +14,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.objects import Group, Pod
 from ganger.domain.reducer import fold
 from ganger.domain.state.state import State
+from ganger.history.excerpt import Excerpt
 from ganger.history.times.decisions import start_of_decision
 from ganger.interpreting.findings.codes import Trait
 from ganger.interpreting.findings.finding import Effect, Finding, Outlook, Stage, Topic
@@ -143,6 +144,15 @@ def case_in(cluster: Cluster, state: State, now: int, ref: Ref) -> Case | None:
         return Case(cluster, state, now, ref).with_foreign_pods_queued()
     members = state.members_of(ref.key).pending if ref.kind == POD_GROUP.name else ()
     return next((Case(cluster, state, now, Ref.parse(f"{POD.name}/{each}")) for each in members), None)
+
+
+def case_of_excerpt(excerpt: Excerpt, state: State, now: int) -> Case | None:
+    """Return the Case of an excerpt's job, or while it has no Pods, of the job that declares it."""
+    case = case_in(excerpt.cluster, state, now, excerpt.ref)
+    lacks_pods = case is None or not case.job.pods
+    if lacks_pods and (job := excerpt.declaring_job_at(state.position)) is not None:
+        return case_in(excerpt.cluster, state, now, job)
+    return case
 
 
 def as_its_attempt_saw_it(case: Case) -> Case:

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 from ganger.audit.periods.blockers import Blockers
 from ganger.audit.periods.cutter import JobTurns, OwnEvent
-from ganger.audit.periods.examination import Examination, case_in
+from ganger.audit.periods.examination import Examination, case_of_excerpt
 from ganger.audit.periods.items import PeriodActivity
 from ganger.audit.periods.log_times import LogTimes
 from ganger.audit.periods.rest_of_tree import lasting_changes_of_tree, root_above
@@ -161,13 +161,7 @@ class JobOutline:
         self._end = self._periods.pop() if self._periods and self._periods[-1].ending else None
 
     def case_in(self, state: State, now: int) -> Case | None:
-        """Return the Case of the job, or while it has no Pods, of the job that declares it."""
-        excerpt = self.excerpt
-        case = case_in(excerpt.cluster, state, now, excerpt.ref)
-        lacks_pods = case is None or not case.job.pods
-        if lacks_pods and (job := excerpt.declaring_job_at(state.position)) is not None:
-            return case_in(excerpt.cluster, state, now, job)
-        return case
+        return case_of_excerpt(self.excerpt, state, now)
 
     def with_parts(self, parts: dict[int, list[WaitPart]]) -> JobPeriods:
         periods = []

@@ -6,8 +6,8 @@ a cause passes, so these are turns, too:
 - an event of a Pod that comes or goes, if it can reach the present cause (`exposure.py`);
 - the end of a usual delay, if the cause is one that passes with time.
 
-The turns of one burst share an examination: at its last rejection, or else at its end. A cause that does
-not outlast its burst gets no part, unless ganger has rejected the job for it.
+The turns of one burst share an examination: at its last rejection before a retry, or else at its end. A cause
+that does not outlast its burst gets no part, unless ganger has rejected the job for it.
 
 If a turn of another job has changed nothing, the next such turn is put off until `CALM_US` have passed. After
 `MAX_EXAMINATIONS`, the examinations move apart, so that their number grows only with the logarithm of the
@@ -365,8 +365,7 @@ class _Follower:
         fits_now = found is not None and found.code == Code.SCHEDULING_FITS_NOW
         if parts and fits_now and not self._sweep.cluster.state.is_observe_only:
             return  # ganger's backoff of a few seconds belongs to the cause of the rejection
-        if parts and self._is_in_burst_of_cause(turn) and not self._has_attempt_before(turn):
-            # That cause did not outlast its burst.
+        if parts and self._can_replace_cause(turn):
             turn, self._search = parts.pop().first, None
             if parts and is_same_cause(parts[-1].examination, found):
                 return
@@ -376,16 +375,19 @@ class _Follower:
         is_ahead = bookmarks is not None and not bookmarks.is_final(turn)
         parts.append(WaitPart(turn, found, is_sketch=is_ahead and bool(parts)))
 
-    def _has_attempt_before(self, turn: Moment) -> bool:
-        """Whether the last cause explains a rejection before a turn, in a cluster that is not only recorded.
+    def _can_replace_cause(self, turn: Moment) -> bool:
+        """Whether a turn is in the burst that began the last cause, before ganger rejected the job for it.
 
         An attempt cannot have failed for a cause that came later. A recorded verdict can, since a recorder
         may see it before the change that led to it.
         """
-        if self._sweep.cluster.state.is_observe_only or self.parts[-1].examination is None:
+        part = self.parts[-1]
+        if turn.now - part.first.now > BURST_US:
             return False
-        own = self._wait.turns.events_in(self.parts[-1].first.position - 1, turn.position - 1)
-        return any(event.reasons is not None for event in own)
+        if self._sweep.cluster.state.is_observe_only or part.examination is None:
+            return True
+        own = self._wait.turns.events_in(part.first.position - 1, turn.position - 1)
+        return all(event.reasons is None for event in own)
 
     def _end_search(self, until: int) -> None:
         if self._search is not None:
@@ -476,11 +478,8 @@ class _Follower:
         wait = self._wait
         if not (self.parts and wait.is_over):
             return False
-        if self._is_in_burst_of_cause(turn):
+        if self._can_replace_cause(turn):
             return not is_rejected and wait.until - turn.now <= (
                 MAX_PAUSE_US if wait.ends_in_run else BURST_US
             )
         return settled >= wait.until
-
-    def _is_in_burst_of_cause(self, turn: Moment) -> bool:
-        return turn.now - self.parts[-1].first.now <= BURST_US

@@ -7,7 +7,7 @@ from functools import partial
 from typing import Final
 
 from ganger.audit.periods.blockers import rivals_at_end_of_wait
-from ganger.audit.periods.examination import Examination, as_its_attempt_saw_it, case_in, examine
+from ganger.audit.periods.examination import Examination, as_its_attempt_saw_it, case_of_excerpt, examine
 from ganger.audit.periods.items import PeriodActivity
 from ganger.audit.periods.periods import JobPeriods, periods_of_job
 from ganger.audit.periods.rest_of_tree import root_above
@@ -215,16 +215,9 @@ class PastJob:
         position = self._only_moment or position
         if position >= self.first_state:
             with left_out_if_unreadable():
-                return self._case_of_job_or_declarer(position)
+                state = self._sweep.state_at(position)
+                return case_of_excerpt(self.excerpt, state, state.at)
         return None
-
-    def _case_of_job_or_declarer(self, position: int) -> Case | None:
-        excerpt, state = self.excerpt, self._sweep.state_at(position)
-        case = case_in(excerpt.cluster, state, state.at, excerpt.ref)
-        lacks_pods = case is None or not case.job.pods
-        if lacks_pods and (job := excerpt.declaring_job_at(position)) is not None:
-            return case_in(excerpt.cluster, state, state.at, job)
-        return case
 
     def findings_at(self, position: int) -> list[Finding]:
         position = self._only_moment or position

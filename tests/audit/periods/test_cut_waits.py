@@ -293,6 +293,19 @@ def test_rejection_does_not_count_in_a_period_that_time_alone_begins_after_it(sq
     assert not second.rejections
 
 
+def test_cause_from_the_second_of_a_rejection_has_a_period_although_the_job_starts_soon(live):
+    live.apply(job("long", node="n1")).wait(10).apply(*gang("g", 2))
+    live.worker.advance(live.clock, live.clock.now() + SECOND // 2)
+    live.apply(node("n2", gpu=8, labels={"pool": "a"}) | {"spec": {"unschedulable": True}}).wait(4)
+    live.apply(node("n3", gpu=8), node("n4", gpu=8)).wait(60)
+
+    assert causes(life_of(live, "PodGroup/default/g")) == [
+        ("scheduling.resources", "waiting"),
+        ("scheduling.cordons", "stuck"),
+        None,
+    ]
+
+
 def listed(live):
     page = list_periods(SharedPeriodList(live.cluster, is_complete=True), PeriodFilter()).page
     return [
