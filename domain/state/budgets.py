@@ -94,7 +94,12 @@ def allowed_disruptions(budget: DisruptionBudget, pods: Mapping[str, Pod]) -> in
     return compute_budget_status(budget, pods).allowed if budget.observed is None else budget.observed.allowed
 
 
+def parse_percent(text: str) -> int:
+    """Return the number in a text such as `50%`. Kubernetes allows more leading zeros than `int` does."""
+    return int(text.removesuffix("%").lstrip("0") or "0")
+
+
 def _resolve_int_or_percent(amount: int | str, whole: int) -> int:
     if isinstance(amount, int):
         return amount
-    return -(-whole * int(amount.removesuffix("%")) // 100)
+    return -(-whole * parse_percent(amount) // 100)

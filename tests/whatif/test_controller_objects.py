@@ -301,6 +301,26 @@ def test_a_job_whose_count_for_kueue_cannot_be_read_is_not_said_to_start(submit,
     assert starts == [None, None]
 
 
+@pytest.mark.parametrize("notes", [{}, {"kueue.x-k8s.io/pod-group-total-count": "0"}])
+def test_a_pod_whose_kueue_group_has_no_size_is_not_said_to_start(submit, notes):
+    in_group = {QUEUE: "main", "kueue.x-k8s.io/pod-group-name": "g"}
+    (answer,) = submit(cluster_of(*kueue(8)), lone_pod("a", 1, labels=in_group, annotations=notes))
+    assert answer.starts is None
+
+
+def test_a_percentage_may_have_thousands_of_leading_zeros(submit):
+    def verdicts(percent):
+        budget = thing("policy/v1", "PodDisruptionBudget", "b", {"minAvailable": percent, "selector": {}})
+        spec = {
+            "leaderWorkerTemplate": {"workerTemplate": {"spec": spec_of(1, restartPolicy="Always")}},
+            "rolloutStrategy": {"rollingUpdateConfiguration": {"maxUnavailable": percent}},
+        }
+        workers = thing("leaderworkerset.x-k8s.io/v1", "LeaderWorkerSet", "l", spec)
+        return [each.starts for each in submit(cluster_of(), budget, workers, lone_pod("a", 1))]
+
+    assert verdicts("0" * 5000 + "100%") == verdicts("100%")
+
+
 def test_job_submitted_together_with_its_new_namespace_starts(submit):
     manifests = job(1, 1, of_job={"namespace": "new"}), thing("v1", "Namespace", "new", namespace="")
     assert verdict(submit(cluster_of(), *manifests)) == (True, None)

@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterator
 
 from ganger.domain.errors import FieldError
+from ganger.domain.state.budgets import parse_percent
 from ganger.interpreting.admission import faults
 from ganger.interpreting.admission.api_types import meta
 from ganger.interpreting.admission.api_types.policy import PodDisruptionBudget, PodDisruptionBudgetSpec
@@ -45,6 +46,6 @@ def int_or_percent_faults(path: str, amount: int | str) -> list[FieldError]:
             f"'93%', regex used for validation is '{_PERCENT}')"
         )
         return [faults.invalid(path, amount, text)]
-    if len(amount.lstrip("0")) > len("100%") or int(amount[:-1]) > 100:
+    if len(amount.lstrip("0")) > len("100%") or parse_percent(amount) > 100:
         return [faults.invalid(path, amount, "must not be greater than 100%")]
     return []

@@ -173,15 +173,13 @@ def build_workload(state: State, pods: Sequence[Mapping[str, Any]], created: int
     Raises ValueError with the reason if the Workload cannot be predicted.
     """
     first, first_metadata = pods[0], pods[0]["metadata"]
-    size_text = ManifestSection(first).at("metadata", "annotations").text(GROUP_SIZE)
-    size = parse_count(size_text)
-    if pod_group_name_of(first) and size_text and size is None:
-        raise ValueError(f"its annotation {GROUP_SIZE} is not a valid number of Pods")
-    if pod_group_name_of(first) and size is not None and len(pods) < size:
-        raise ValueError(
-            f"only {len(pods)} of the {size} Pods of its group {pod_group_name_of(first)} were given"
-        )
-    name = pod_group_name_of(first) or f"pod-{first_metadata['name'][:240]}"
+    if group := pod_group_name_of(first):
+        size = parse_count(ManifestSection(first).at("metadata", "annotations").text(GROUP_SIZE))
+        if not size:
+            raise ValueError(f"its annotation {GROUP_SIZE} is missing, or not a valid number of Pods")
+        if len(pods) < size:
+            raise ValueError(f"only {len(pods)} of the {size} Pods of its group {group} were given")
+    name = group or f"pod-{first_metadata['name'][:240]}"
     if f"{first_metadata['namespace']}/{name}" in state.groups:
         raise ValueError(f"a Workload or a PodGroup with the name {name} exists already")
     priority, priorities = first["spec"].get("priority") or 0, kueue_reading(state).priorities

@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from ganger.domain.state.budgets import parse_percent
 from ganger.interpreting.admission.budgets import int_or_percent_faults
 from ganger.interpreting.admission.claims.checks import Faults
 from ganger.interpreting.workloads.jobs.manifests import ManifestSection
@@ -74,7 +75,10 @@ def _rollout_faults(spec: ManifestSection) -> Faults:
             return [refuse_value(update, name, "must be a whole number or a percentage")]
         if errors := int_or_percent_faults(path_of(update, name), amount):
             return errors
-        hundredths_of_groups[name] = amount * 100 if isinstance(amount, int) else int(amount[:-1]) * replicas
+        if isinstance(amount, int):
+            hundredths_of_groups[name] = amount * 100
+        else:
+            hundredths_of_groups[name] = parse_percent(amount) * replicas
     if replicas and hundredths_of_groups["maxUnavailable"] < 100 and not hundredths_of_groups["maxSurge"]:
         return [
             refuse_value(update, "maxUnavailable", "must come to at least one replica when maxSurge is 0")
