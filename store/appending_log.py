@@ -61,7 +61,7 @@ class _HeldLock(NamedTuple):
 
 
 class AppendingLog(ABC):
-    """The part of an EventLog that writes. Thread-safe."""
+    """The appends of an EventLog, and the check for lost events that they share with reads. Thread-safe."""
 
     _is_followed = False
     """Whether to raise StoreWentBack once the store has lost an event that this object has seen."""

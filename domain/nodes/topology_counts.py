@@ -226,6 +226,7 @@ class TopologyCounts:
         increments = self._count_increments_for_pod(peer)  # first, since it can add to `repelled`
         ruling_out = {*self.avoided, *self.repelled.values()}
         tallies = [tally for tally, _ in increments if tally in ruling_out]
+        # A spread constraint must hold both with and without nominated Pods, so they get their own tally.
         for index, spread in enumerate(self.hard):
             if counts_for_spread(spread.constraint, self._peer.namespace, peer):
                 tallies.append(spread.nominated or spread.tally.empty_copy())

@@ -116,7 +116,7 @@ def wake_on_pod_removed(state: State, node: str, spec: SchedulingSpec, position:
 def wake_on_pod_placed(state: State, node: str, spec: SchedulingSpec, position: int) -> None:
     """Retry the refused entities that may fit now that a Pod is placed on, or nominated to, a node."""
     queue = state.queue
-    if spec.peer.terms is not None:
+    if spec.peer.terms is not None:  # its affinity terms reach other nodes, too
         queue.record_and_wake(ChangeKind.MOVE, position)
         return
     queue.record_change(ChangeKind.MOVE, position)

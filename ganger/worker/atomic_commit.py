@@ -122,7 +122,7 @@ class CommittingLog(LendingLog):
             def guard(tail: Sequence[StoredEvent]) -> bool:
                 """The log calls this if it has events that the decision did not see."""
                 if not self._take_lock_back():
-                    return False
+                    return False  # a reader has kept the lock, so the caller must decide again
                 events = (EVENT_READER.decode_event(stored.type, stored.line) for stored in tail)
                 # The check needs the State from before these events, which is gone if a reader folded them.
                 is_valid = self.position == position and all(

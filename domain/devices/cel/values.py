@@ -134,7 +134,8 @@ def parse_cel_quantity(text: str) -> CelQuantity:
 def _is_int64_notation(text: str) -> bool:
     """Return True if Go's Quantity.AsInt64 would succeed for a quantity written this way.
 
-    It does for `1.5G`, but not for `1000m` or `1.5Gi`.
+    It does for `1.5G`, but not for `1000m` or `1.5Gi`. Go keeps an int64 only if the number is surely whole
+    and surely fits: at most 18 digits, or 15 together with those of a binary unit.
     """
     suffix = text.lstrip("+-.0123456789")
     whole, _, fraction = text.removesuffix(suffix).lstrip("+-0").partition(".")

@@ -71,13 +71,13 @@ def apply_pod_stuck(state: State, stuck: PodStuck, position: int, at: int) -> No
     if pod is None or pod.uid != stuck.uid or pod.key not in state.gpu.terminating:
         raise CorruptLog(f"Pod {stuck.pod} cannot be stuck: it is not terminating on a node")
     if state.policy is None:
-        return
+        return  # only the policy `gpu` keeps track of stuck Pods
     setbacks.stuck[pod.key] = at
     state.gpu.mark_node_changed(str(pod.node))
     state.queue.record_and_wake(ChangeKind.FREED, position)
     for waiting in sorted(state.pods_nominated_to(pod.node), key=lambda nominated: nominated.key):
         if (entity := state.entity_of(waiting)) is not None:
-            entity.changed, entity.due_us = position, at
+            entity.changed, entity.due_us = position, at  # this wakes it, and ends its backoff
             state.queue.put(entity)
             setbacks.preemptions.pop(entity.name, None)  # or its victims so far would make it pause
 

@@ -225,6 +225,8 @@ def nodes_reaching_all_volumes(affinities: Iterable[Reach], columns: NodeColumns
 def _group_equivalent_nodes(columns: NodeColumns, keys: Iterable[str], marks: Iterable[Mask]) -> list[Mask]:
     """Group nodes that have equal values for the given labels and masks. Omit groups of one node."""
     sets = np.zeros(len(columns), dtype=np.intp)
+    # Each column splits the groups: a node's group and code become one number, which `unique` renumbers.
+    # A missing label has the code -1, so with 1 added, all codes are from 0 to the number of nodes.
     for codes in (
         *(mark.astype(np.intp) for mark in marks),
         *(columns.labels(key).codes + 1 for key in keys),
