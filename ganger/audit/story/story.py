@@ -27,11 +27,15 @@ from ganger.interpreting.describing.stop_words import count_by_cause, describe_c
 from ganger.interpreting.findings.stops import JobStops
 from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader
 from ganger.interpreting.workloads.jobs.registry import REPEATING_KINDS
+from ganger.store.read_memory import remembering_reads
 from ganger.store.skipped_damage import skipping_damage
 from ganger.why.answer.shown_changes import ChangeLine
 from ganger.why.doors.audit import render_stops
 
 _JOB: Final = BatchJobReader.declared
+
+type _Entry = tuple[StoryStep, ObjectLife] | StoryItem
+"""A step of a life that has yet to be worded, or the item of a gap in the record."""
 
 
 @skipping_damage()
@@ -53,8 +57,48 @@ def build_story_page(
     the jobs that were in the way in each period of `life`, including those hidden from the user.
     `on_changes` gets the changes of the cluster that each item of the page blames.
     """
-    past, audience = PastJob(excerpt, sees), Audience(excerpt.ref.namespace, sees)
-    every: dict[int, tuple[StoryStep, ObjectLife] | StoryItem] = {}
+    # The periods, the findings and the blame of a story all fold the same events.
+    with remembering_reads(excerpt.cluster.log):
+        past, audience = PastJob(excerpt, sees), Audience(excerpt.ref.namespace, sees)
+        page, has_more = _select_page(past, after, before, limit, types, newest_first=newest_first)
+        has_life = bool(excerpt.object_lifetimes and past.can_run)
+        summary = ""
+        if has_life:
+            summary = _story_summary(past, past.stops_of(excerpt.object_lifetimes[-1]), audience)
+
+        def build_item(step: StoryStep, life: ObjectLife) -> StoryItem:
+            writer = ItemWriter(step, life, past, audience)
+            item = writer.build_item(summary)
+            on_changes(writer.changes)
+            return item
+
+        items = tuple(each if isinstance(each, StoryItem) else build_item(*each) for each in page)
+        following = items[-1].position if has_more else None
+        if not has_life:
+            return StoryPage(items=items, next=following, notes=damage_notes() or UNSET)
+        stops = past.stops_of(excerpt.object_lifetimes[-1])
+        return StoryPage(
+            summary=summary,
+            life=_life_of_newest(past, audience, on_blockers),
+            items=items,
+            next=following,
+            stops=render_stops(stops, audience),
+            notes=damage_notes() or UNSET,
+        )
+
+
+def _select_page(
+    past: PastJob,
+    after: int,
+    before: int | None,
+    limit: int | None,
+    types: Collection[str],
+    *,
+    newest_first: bool,
+) -> tuple[list[_Entry], bool]:
+    """Return the entries of a page in their order, and whether more follow."""
+    excerpt = past.excerpt
+    every: dict[int, _Entry] = {}
 
     def page_positions() -> list[int]:
         positions = (each for each in every if each > after and (before is None or each < before))
@@ -73,29 +117,9 @@ def build_story_page(
                 if not types or type_of_step(step, past) in types
             }
     every |= {gap.position: gap for gap in _recording_gap_items(past) if not types or gap.type in types}
-    page = (every[position] for position in page_positions()[:limit])
-    has_life = bool(excerpt.object_lifetimes and past.can_run)
-    summary = _story_summary(past, past.stops_of(excerpt.object_lifetimes[-1]), audience) if has_life else ""
-
-    def build_item(step: StoryStep, life: ObjectLife) -> StoryItem:
-        writer = ItemWriter(step, life, past, audience)
-        item = writer.build_item(summary)
-        on_changes(writer.changes)
-        return item
-
-    items = tuple(each if isinstance(each, StoryItem) else build_item(*each) for each in page)
-    following = items[-1].position if len(items) < len(page_positions()) else None
-    if not has_life:
-        return StoryPage(items=items, next=following, notes=damage_notes() or UNSET)
-    stops = past.stops_of(excerpt.object_lifetimes[-1])
-    return StoryPage(
-        summary=summary,
-        life=_life_of_newest(past, audience, on_blockers),
-        items=items,
-        next=following,
-        stops=render_stops(stops, audience),
-        notes=damage_notes() or UNSET,
-    )
+    positions = page_positions()
+    page = [every[position] for position in positions[:limit]]
+    return page, len(page) < len(positions)
 
 
 def _life_of_newest(
