@@ -73,10 +73,13 @@ def test_answers_with_caches_equal_those_without(location, tmp_path, seed, sourc
             assert_answers_need_no_caches(installation, tmp_path / f"copy-{number}.db", random)
 
 
-def test_a_node_that_is_seen_late_after_a_cut_counts_alike_without_caches(tmp_path):
+@pytest.mark.parametrize(
+    ("seed", "source"), [(3, stopped_jobs), (5, real_scheduler)], ids=["node", "deletion"]
+)
+def test_a_change_that_is_seen_late_after_a_cut_counts_alike_without_caches(tmp_path, seed, source):
     location = tmp_path / "ganger.db"
     open_new_store(location).close()
-    test_answers_with_caches_equal_those_without(str(location), tmp_path, 3, stopped_jobs)
+    test_answers_with_caches_equal_those_without(str(location), tmp_path, seed, source)
 
 
 def read_events(path):
@@ -180,8 +183,20 @@ def report_of(cluster, since):
     """Return the GPU-hours of all jobs, and the report of those that were created after the cut."""
     rows = build_projection(cluster, since)
     younger = [job for job in rows.jobs if job.created > cluster.log.head_before_start().at]
-    allocated = build_report(rows, since=since).gpu_hours.allocated
+    allocated = build_report(without_overdue_pods(cluster, rows), since=since).gpu_hours.allocated
     return allocated, build_report(rows._replace(jobs=younger), since=since, by="job")
+
+
+def without_overdue_pods(cluster, rows):
+    """Leave out the Pods that are overdue at the cut. Only the pruned events say if the log saw that late."""
+    cut = cluster.log.head_before_start()
+    leaving = (pod for pod in cluster.state_at(cut.position).pods.values() if pod.deletion)
+    nodes = {pod.node for pod in leaving if pod.deletion.at + pod.deletion.grace * SECOND < cut.at}
+
+    def known_periods(job):
+        return tuple(each for each in job.allocated if each.begin > cut.at or each.node not in nodes)
+
+    return rows._replace(jobs=[replace(job, allocated=known_periods(job)) for job in rows.jobs])
 
 
 def timeline_of(cluster):

@@ -334,9 +334,8 @@ class PodFollower:
             watched_until = 0
         else:
             return now
-        return self.seen.log_or_object_time(
-            max(life.deadline, watched_until, life.started or life.assigned or 0)
-        )
+        left = self.seen.log_or_object_time(max(life.deadline, watched_until))
+        return max(left, life.started or life.assigned or 0)
 
     # Decisions of schedulers
 
