@@ -171,6 +171,15 @@ def test_a_huge_minimum_gets_its_cause_and_a_tested_remedy(tmp_path, capsys, mon
     assert "lower minCount to 2, if it can run with 2 (tested)" in printed
 
 
+def test_a_huge_request_gets_its_cause_after_a_drain(tmp_path, capsys, monkeypatch):
+    objects = saved("one_answer/attach-limit.json.gz")
+    requests = [each for each in number_fields(objects) if each.kind == "Pod" and each.is_text]
+    dump = tmp_path / "dump.json"
+    dump.write_text(json.dumps({"kind": "List", "items": with_number(objects, requests, INT64)}))
+    printed = cli_world.Ganger(capsys, monkeypatch)("whatif", "--drain", "att-0", "--from", str(dump)).out
+    assert f"Job/att/me: it requests {INT64} {GPU}" in printed
+
+
 def test_the_table_of_nodes_has_no_column_for_claimed_gpus_under_the_policy_gpu(tmp_path):
     ask_in_child_process([AskedCluster("one Pod", stored_claims()[:-3], "gpu")], tmp_path)
 

@@ -91,6 +91,11 @@ class NodeCapacity:
         """Count the Pods of `shape` that would fit on each node if only `resources` mattered."""
         return self._count_pods(shape, {name: self.free(name, horizon) for name in resources})
 
+    def room_if_allowed(self, shape: PodShape, horizon: Horizon, nodes: Mask) -> AmountArray:
+        """Count the Pods of `shape` that would fit on each of `nodes` if they could use it."""
+        limits = [(self.free(name, horizon), amount) for name, amount in requests_of(shape).items()]
+        return count_pods_that_fit_per_node(limits, nodes * _UNLIMITED)
+
     def room_if_unreserved(self, shape: PodShape) -> AmountArray:
         return self._count_pods(shape, {name: self._unused_now(name) for name in requests_of(shape)})
 

@@ -109,8 +109,7 @@ class RowMaker:
         """Return the room that `nodes` would add, in the unit of the need."""
         if summed := self._need.summed:
             return sum(self._capacity.free(summed, self._horizon)[nodes].tolist())
-        free = (self._capacity.free(name, self._horizon) // each for name, each in self._requests.items())
-        return int(np.minimum.reduce(list(free))[nodes].sum())
+        return int(self._capacity.room_if_allowed(self._need.shape, self._horizon, nodes).sum())
 
     def unusable_nodes(self) -> tuple[NodesWithTrait, ...]:
         return (*self._closed_nodes(), *self._small_nodes())
