@@ -137,6 +137,10 @@ def test_joined_pages_equal_the_lives(tmp_path, monkeypatch, kind, policy, seed)
             assert own[-1].state == life.state
 
 
+def test_examination_after_another_jobs_turn_does_not_depend_on_the_other_waits(tmp_path, monkeypatch):
+    test_joined_pages_equal_the_lives(tmp_path, monkeypatch, Scheduled, "kube-scheduler", seed=8)
+
+
 @pytest.mark.parametrize("name", ["late", "gap"])
 def test_new_list_goes_on_from_any_place_of_a_real_record(name):
     with ganger.open(DATA / f"lives/{name}.jsonl.zst") as opened:

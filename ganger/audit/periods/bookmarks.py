@@ -12,17 +12,11 @@ from ganger.audit.periods.examination import Examination
 from ganger.history.times.moments import Moment
 
 
-class ForeignTurn(NamedTuple):
-    """A turn that another job has caused, and the end of the burst in which it was noticed."""
-
-    turn: Moment
-    noticed: int
-
-
 class Bookmark(NamedTuple):
     """How far a wait was cut. `parts` has the beginning and the cause of each part.
 
     Other jobs caused no turn up to the position `looked_at`, which is None if they need no further look.
+    `foreign` is the turn that one of them has caused since the last examination.
     """
 
     parts: tuple[tuple[Moment, Examination | None], ...]
@@ -32,7 +26,7 @@ class Bookmark(NamedTuple):
     examinations: int
     calm_until: int
     looked_at: int | None
-    foreign: ForeignTurn | None = None
+    foreign: Moment | None = None
     is_done: bool = False
 
 

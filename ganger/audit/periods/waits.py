@@ -22,7 +22,7 @@ from operator import attrgetter
 from typing import Final, NamedTuple
 
 from ganger.audit.periods.blockers import Blockers, BlockerSearch
-from ganger.audit.periods.bookmarks import Bookmark, Bookmarks, ForeignTurn, with_cause_only
+from ganger.audit.periods.bookmarks import Bookmark, Bookmarks, with_cause_only
 from ganger.audit.periods.cutter import Cutter, JobTurns, is_same_cause
 from ganger.audit.periods.examination import Examination, RecordedLists, examine
 from ganger.audit.periods.exposure import Reach
@@ -226,22 +226,22 @@ class _Follower:
             return
         stay = self._cutter.turn_of_stays(self._sweep, self._looked_at, state.position)
         self._looked_at = state.position
-        turn = min(filter(None, (self._hit, stay)), default=None)
-        foreign = turn and ForeignTurn(turn, state.position)
+        foreign = min(filter(None, (self._hit, stay)), default=None)
         if self._bookmarks is not None and state.position <= self.final_position:
             looked_at = None if foreign else state.position
             self._bookmarks.put(self._bookmarks.marks[-1]._replace(looked_at=looked_at, foreign=foreign))
         if foreign is not None:
             self._take_foreign_turn(foreign)
 
-    def _take_foreign_turn(self, foreign: ForeignTurn) -> None:
+    def _take_foreign_turn(self, foreign: Moment) -> None:
         self._has_foreign_turn = True
-        is_early = foreign.turn.now < self._calm_until
-        turn = self._put_off(foreign.turn, self._calm_until) if is_early else foreign.turn
+        turn = self._put_off(foreign, self._calm_until) if foreign.now < self._calm_until else foreign
         if turn is None or (self._next is not None and self._next.turn.now <= turn.now):
             return
         if found := self._appointment_for(turn):
-            self._next = found._replace(position=max(found.position, foreign.noticed), is_foreign=True)
+            # The sweep cannot go back. Where it has stopped depends on the other waits, so take the furthest.
+            reachable = min(self._sweep.times.position_at(foreign.now + BURST_US), self.due)
+            self._next = found._replace(position=max(found.position, reachable), is_foreign=True)
 
     def stop_listening(self) -> None:
         """Go on with the logged turns alone, since the events of other jobs are too many or damaged."""
