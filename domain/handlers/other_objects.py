@@ -100,7 +100,8 @@ def _set_namespace_labels(state: State, name: str, labels: dict[str, str], posit
             state.nodes.pods_on_nodes.namespaces[name] = labels
         else:
             del state.nodes.pods_on_nodes.namespaces[name]
-        # The terms of a placed Pod can keep any Pod off a node. Without any, only Pods with rules care.
+        # The anti-affinity of a placed Pod can keep any Pod off a node. If no placed Pod has affinity terms,
+        # the labels matter only to Pods with rules of their own.
         state.queue.record_and_wake(
             ChangeKind.FREED if state.has_affinity_terms else ChangeKind.RULE, position
         )

@@ -54,7 +54,8 @@ class PodsOnNodes:
         self._places.pop(peer, None)
 
     def remove_pod(self, node: str, peer: Peer) -> None:
-        nodes = self._counts_by_node(peer)  # for an only Pod, a temporary dict: its entry is deleted below
+        # If only one such Pod is placed, this is a temporary dict. The stored entry is then deleted below.
+        nodes = self._counts_by_node(peer)
         nodes[node] -= 1
         if not nodes[node]:
             del nodes[node]
