@@ -6,7 +6,7 @@ Two programs with the same rules decide the same, whatever their versions (decis
 import re
 
 VERSION = "0.9.0"
-RULES = 11
+RULES = 12
 """Raise it with each change after which a log of the last release would be decided differently.
 
 2: a preemption takes no Pod for a victim only because another program has given it a DisruptionTarget.
@@ -40,6 +40,8 @@ RULES = 11
     The nominated Pods of another job count for anti-affinity and hard spread constraints in their whole
     topology domain, and no Pod is placed or evicted where that could break their own spread constraints.
     Under both policies, the attempt that gives a preempted group its minimum ends its DisruptionTarget.
+12: if a group has no `preemptionPolicy`, its Pods decide whether it preempts, and must agree with each other.
+    A node must declare the features that a Pod needs. Image volumes count for ImageLocality.
 """
 
 SCHEDULER = f"ganger {VERSION}, rules {RULES}"
