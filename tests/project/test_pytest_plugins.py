@@ -22,6 +22,12 @@ def test_store(store):
     if store == "{skipped}":
         pytest.skip("no server here")
 """
+NEEDING_CONTROL_PLANE = """
+from support.api_servers.real_api_server import {mark}
+
+@{mark}
+def test_with_kubectl(): ...
+"""
 NEEDING_KUBECTL = """
 from support.suite.programs import require_kubectl
 
@@ -108,6 +114,18 @@ def test_skipping_a_required_test_fails_the_run_only_in_ci(
     run = _pytest(tmp_path, SKIPPING.format(skipped=skipped), ci)
     assert run.returncode == expected, run.stdout + run.stderr
     assert "1 passed, 1 skipped" in run.stdout
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("mark", "expected"),
+    [("needs_pod_groups", pytest.ExitCode.OK), ("needs_assets", pytest.ExitCode.TESTS_FAILED)],
+)
+def test_ci_may_lack_pod_groups_but_not_a_control_plane(mark, expected, tmp_path, monkeypatch):
+    monkeypatch.delenv("KUBEBUILDER_ASSETS", raising=False)
+    run = _pytest(tmp_path, NEEDING_CONTROL_PLANE.format(mark=mark), "true")
+    assert run.returncode == expected, run.stdout + run.stderr
+    assert "1 skipped" in run.stdout
 
 
 @pytest.mark.slow(one_in=4)

@@ -12,6 +12,7 @@ import subprocess
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
+from enum import StrEnum, auto
 from functools import cache
 from http import HTTPStatus
 from pathlib import Path
@@ -20,12 +21,21 @@ from typing import Any, NamedTuple
 import httpx2
 import pytest
 
+from support.suite.programs import NO_POD_GROUPS
+
 ASSETS = os.environ.get("KUBEBUILDER_ASSETS")
 TIMEOUT_S = 120
 SERVICE_ADDRESS = "10.0.0.1"
 """The address of the Service `kubernetes`, at which Pods look for the API server."""
 POD_GROUPS_SINCE = 37
 """The minor version of Kubernetes which first has PodGroups in v1beta1."""
+_ALPHA_GATES = (
+    "WorkloadWithJob",
+    "TopologyAwareWorkloadScheduling",
+    "CompositePodGroup",
+    "PodGroupPreemptionPolicy",
+    "DRAWorkloadResourceClaims",
+)
 
 HOW_TO_INSTALL = """\
 This needs the programs of a control plane: etcd, kube-apiserver, kube-controller-manager and kube-scheduler.
@@ -39,6 +49,27 @@ needs_assets = pytest.mark.skipif(
 )
 
 
+class Gates(StrEnum):
+    """Which feature gates of PodGroups are on. A control plane without PodGroups has none in either case."""
+
+    BETA = auto()
+    """Only GenericWorkload, as in most clusters."""
+    ALPHA = auto()
+    """Also the gates of Jobs, topology, trees, preemption policies and claims."""
+
+    @property
+    def options(self) -> dict[str, str]:
+        """For kube-apiserver, kube-controller-manager and kube-scheduler alike."""
+        names = ("GenericWorkload", *(_ALPHA_GATES if self is Gates.ALPHA else ()))
+        return {"feature_gates": ",".join(f"{name}=true" for name in names)} if has_pod_groups() else {}
+
+    @property
+    def runtime_config(self) -> str:
+        """The versions of the API that the gates need."""
+        versions = ("v1beta1", "v1alpha3") if self is Gates.ALPHA else ("v1beta1",)
+        return ",".join(f"scheduling.k8s.io/{each}=true" for each in versions) if has_pod_groups() else ""
+
+
 class RealApiServer(NamedTuple):
     """A running kube-apiserver, what its kubeconfig says of it, and a client with all rights."""
 
@@ -46,6 +77,7 @@ class RealApiServer(NamedTuple):
     cluster: Mapping[str, Any]
     client: httpx2.Client
     etcd_url: str
+    gates: Gates
 
     @property
     def serves_pod_groups(self) -> bool:
@@ -61,6 +93,18 @@ class RealApiServer(NamedTuple):
 def has_programs() -> bool:
     programs = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
     return bool(ASSETS) and all(Path(ASSETS or "", each).is_file() for each in programs)
+
+
+@cache
+def has_pod_groups() -> bool:
+    if not has_programs():
+        return False
+    printed = subprocess.check_output([Path(ASSETS or "", "kube-apiserver"), "--version"], text=True)
+    return int(re.findall(r"v1\.(\d+)", printed)[0]) >= POD_GROUPS_SINCE
+
+
+needs_pod_groups = pytest.mark.skipif(not has_pod_groups(), reason=NO_POD_GROUPS)
+"""In place of `needs_assets`. CI may skip such a test."""
 
 
 def free_port() -> int:
@@ -84,7 +128,7 @@ def run_program(folder: Path, program: str, **options: object) -> Iterator[subpr
 
 @contextmanager
 def real_api_server(
-    folder: Path, *, controllers: str = "", scheduler: bool = False
+    folder: Path, *, controllers: str = "", scheduler: bool = False, gates: Gates = Gates.BETA
 ) -> Iterator[RealApiServer]:
     """A new, empty cluster. With the token `admin` all is allowed; with `reader`, what a role says.
 
@@ -93,7 +137,7 @@ def real_api_server(
     so a new Node has the taint `not-ready` until a test removes it.
     """
     with (
-        bare_api_server(folder, has_accounts=creates_accounts(controllers)) as server,
+        bare_api_server(folder, has_accounts=creates_accounts(controllers), gates=gates) as server,
         run_components(server, folder, controllers=controllers, scheduler=scheduler),
     ):
         yield server
@@ -104,9 +148,8 @@ def creates_accounts(controllers: str) -> bool:
 
 
 @contextmanager
-def bare_api_server(folder: Path, *, has_accounts: bool) -> Iterator[RealApiServer]:
+def bare_api_server(folder: Path, *, has_accounts: bool, gates: Gates) -> Iterator[RealApiServer]:
     """etcd and kube-apiserver alone."""
-    gates = _feature_gates()
     import trustme  # conftest.py loads this module, also where only the extra `testing` is installed
 
     authority = trustme.CA()
@@ -141,7 +184,7 @@ def bare_api_server(folder: Path, *, has_accounts: bool) -> Iterator[RealApiServ
                 disable_admission_plugins="" if has_accounts else "ServiceAccount",
                 endpoint_reconciler_type="none",
                 etcd_servers=etcd,
-                runtime_config="scheduling.k8s.io/v1beta1=true" if gates else "",
+                runtime_config=gates.runtime_config,
                 secure_port=port,
                 service_account_issuer="https://kube.example.com",
                 service_account_key_file=folder / "server.pem",
@@ -150,7 +193,7 @@ def bare_api_server(folder: Path, *, has_accounts: bool) -> Iterator[RealApiServ
                 tls_cert_file=folder / "server.pem",
                 tls_private_key_file=folder / "server.pem",
                 token_auth_file=folder / "tokens.csv",
-                **gates,
+                **gates.options,
             )
         )
         url = f"https://127.0.0.1:{port}"
@@ -162,7 +205,7 @@ def bare_api_server(folder: Path, *, has_accounts: bool) -> Iterator[RealApiServ
         )
         with client:
             wait_until(lambda: _is_ready(client), "kube-apiserver is ready")
-            yield RealApiServer(url, {"certificate-authority": str(folder / "ca.crt")}, client, etcd)
+            yield RealApiServer(url, {"certificate-authority": str(folder / "ca.crt")}, client, etcd, gates)
 
 
 @contextmanager
@@ -174,7 +217,7 @@ def run_components(
         "kubeconfig": _write_kubeconfig(folder, server),
         "leader_elect": False,
         "secure_port": 0,
-        **_feature_gates(),
+        **server.gates.options,
     }
     with ExitStack() as stack:
         if controllers:
@@ -186,16 +229,6 @@ def run_components(
         if scheduler:
             stack.enter_context(run_program(folder, "kube-scheduler", **common))
         yield
-
-
-def _feature_gates() -> dict[str, str]:
-    return {"feature_gates": "GenericWorkload=true"} if _minor_version() >= POD_GROUPS_SINCE else {}
-
-
-@cache
-def _minor_version() -> int:
-    printed = subprocess.check_output([Path(ASSETS or "", "kube-apiserver"), "--version"], text=True)
-    return int(re.findall(r"v1\.(\d+)", printed)[0])
 
 
 def _write_kubeconfig(folder: Path, server: RealApiServer) -> Path:

@@ -18,10 +18,12 @@ import pytest
 
 from support.api_servers.real_api_server import (
     TIMEOUT_S,
+    Gates,
     RealApiServer,
     bare_api_server,
     creates_accounts,
     needs_assets,
+    needs_pod_groups,
     run_components,
     wait_until,
 )
@@ -37,11 +39,13 @@ _IN_ONE_TRANSACTION = 128
 
 
 class _Plane:
-    def __init__(self, *, has_accounts: bool) -> None:
+    def __init__(self, *, has_accounts: bool, gates: Gates) -> None:
         self.has_accounts, self.idle_since = has_accounts, 0.0
         with ExitStack() as stack:
             self.folder = Path(stack.enter_context(TemporaryDirectory(prefix="ganger-plane-")))
-            self.server = stack.enter_context(bare_api_server(self.folder, has_accounts=has_accounts))
+            self.server = stack.enter_context(
+                bare_api_server(self.folder, has_accounts=has_accounts, gates=gates)
+            )
             self._etcd = stack.enter_context(
                 httpx2.Client(base_url=self.server.etcd_url, timeout=TIMEOUT_S, trust_env=False)
             )
@@ -91,10 +95,10 @@ _idle: list[_Plane] = []
 
 @contextmanager
 def shared_api_server(
-    folder: Path, *, controllers: str = "", scheduler: bool = False
+    folder: Path, *, controllers: str = "", scheduler: bool = False, gates: Gates = Gates.BETA
 ) -> Iterator[RealApiServer]:
     """As `real_api_server`, and nobody else uses the cluster meanwhile. After an error, its plane ends."""
-    plane = _acquire_plane(has_accounts=creates_accounts(controllers))
+    plane = _acquire_plane(has_accounts=creates_accounts(controllers), gates=gates)
     with ExitStack() as ending:
         ending.callback(plane.end)
         for name in ("ca.crt", "server.pem"):
@@ -118,7 +122,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> Generator[None]:
     These tests often wait. Meanwhile the other workers keep the cores busy.
     """
     yield
-    items.sort(key=lambda item: needs_assets.mark not in item.iter_markers("skipif"))
+    marks = (needs_assets.mark, needs_pod_groups.mark)
+    items.sort(key=lambda item: not any(each in marks for each in item.iter_markers("skipif")))
 
 
 def pytest_runtest_logfinish() -> None:
@@ -129,12 +134,12 @@ def pytest_unconfigure() -> None:
     _stop_idle_planes(0)
 
 
-def _acquire_plane(*, has_accounts: bool) -> _Plane:
+def _acquire_plane(*, has_accounts: bool, gates: Gates) -> _Plane:
     for plane in reversed(_idle):
-        if plane.has_accounts == has_accounts:
+        if (plane.has_accounts, plane.server.gates) == (has_accounts, gates):
             _idle.remove(plane)
             return plane
-    return _Plane(has_accounts=has_accounts)
+    return _Plane(has_accounts=has_accounts, gates=gates)
 
 
 def _stop_idle_planes(after_s: float) -> None:

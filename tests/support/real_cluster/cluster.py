@@ -14,6 +14,7 @@ from ganger.testing.manifests import Manifest, pod
 from support.api_servers.forwarder import Forwarder, forwarding
 from support.api_servers.real_api_server import (
     TIMEOUT_S,
+    Gates,
     RealApiServer,
     real_api_server,
     run_program,
@@ -37,6 +38,11 @@ _PATHS = {
     "Node": "/api/v1/nodes",
     "RuntimeClass": "/apis/node.k8s.io/v1/runtimeclasses",
     "PriorityClass": "/apis/scheduling.k8s.io/v1/priorityclasses",
+}
+_GATED_PATHS = {
+    "CompositePodGroup": "/apis/scheduling.k8s.io/v1alpha3/namespaces/default/compositepodgroups",
+    "PodGroup": "/apis/scheduling.k8s.io/v1beta1/namespaces/default/podgroups",
+    "Workload": "/apis/scheduling.k8s.io/v1beta1/namespaces/default/workloads",
 }
 _DEPLOYED = {
     "Namespace": "/api/v1/namespaces",
@@ -81,15 +87,17 @@ def gangs_of(pods: dict[str, Manifest]) -> dict[str, list[Manifest]]:
 
 
 @contextmanager
-def real_cluster(folder: Path, *, controllers: str = "") -> Iterator[RealCluster]:
-    with real_api_server(folder, controllers=controllers) as server:
+def real_cluster(folder: Path, *, controllers: str = "", gates: Gates = Gates.BETA) -> Iterator[RealCluster]:
+    with real_api_server(folder, controllers=controllers, gates=gates) as server:
         yield RealCluster(server, folder)
 
 
 @contextmanager
-def shared_cluster(folder: Path, *, controllers: str = "", forked: bool = True) -> Iterator[RealCluster]:
+def shared_cluster(
+    folder: Path, *, controllers: str = "", forked: bool = True, gates: Gates = Gates.BETA
+) -> Iterator[RealCluster]:
     """For tests: the same on a shared control plane. See `forking.py` for what a fork cannot show."""
-    with shared_api_server(folder, controllers=controllers) as server:
+    with shared_api_server(folder, controllers=controllers, gates=gates) as server:
         yield RealCluster(server, folder, forked=forked and "GANGER" not in os.environ)
 
 
@@ -107,6 +115,10 @@ class RealCluster:
 
     def __init__(self, server: RealApiServer, folder: Path, *, forked: bool = False) -> None:
         self.client = server.client
+        self.gates = server.gates
+        served = {kind: path for kind, path in _GATED_PATHS.items() if self.client.get(path).is_success}
+        self.paths = _PATHS | served
+        """By kind, as far as the server has it."""
         self._port = server.client.base_url.port or 443
         self._forked = forked
         self.folder = folder
@@ -176,17 +188,18 @@ class RealCluster:
             secure_port=0,
             kube_api_qps=5000,
             kube_api_burst=5000,
+            **self.gates.options,
         )
 
     def objects(self, kind: str) -> dict[str, Manifest]:
         """By name."""
-        return {each["metadata"]["name"]: each for each in self._request("GET", _PATHS[kind])["items"]}
+        return {each["metadata"]["name"]: each for each in self._request("GET", self.paths[kind])["items"]}
 
     def create(self, *manifests: Manifest) -> None:
         """Create objects with their `status`. A Node is ready at once, and a class can be used."""
         for manifest in manifests:
             kind, name = manifest["kind"], manifest["metadata"]["name"]
-            self._request("POST", _PATHS[kind], manifest)
+            self._request("POST", self.paths[kind], manifest)
             if kind == "Node":
                 self.patch(kind, name, {"spec": {"taints": manifest.get("spec", {}).get("taints")}})
             elif kind == "PriorityClass":
@@ -210,24 +223,24 @@ class RealCluster:
         wait_until(is_added, f"admission knows {given}")
 
     def patch(self, kind: str, name: str, changes: Manifest) -> None:
-        self._request("PATCH", f"{_PATHS[kind]}/{name}", changes)
+        self._request("PATCH", f"{self.paths[kind]}/{name}", changes)
 
     def delete(self, kind: str, name: str, **options: Any) -> None:
-        self._request("DELETE", f"{_PATHS[kind]}/{name}", options, may_be_gone=True)
+        self._request("DELETE", f"{self.paths[kind]}/{name}", options, may_be_gone=True)
 
     def clear(self, *, keep_nodes: bool = False) -> None:
         """Delete all that `create` can make."""
-        for kind, path in _PATHS.items():
+        for kind, path in self.paths.items():
             if kind == "PriorityClass":
                 for name in self.objects(kind):
                     if not name.startswith("system-"):
                         self.delete(kind, name)
             elif kind != "Node" or not keep_nodes:
                 self._request("DELETE", path, {"gracePeriodSeconds": 0, "propagationPolicy": "Background"})
-        for name in self.objects("Pod"):
-            self._request(
-                "PATCH", f"{_PATHS['Pod']}/{name}", {"metadata": {"finalizers": None}}, may_be_gone=True
-            )
+        for kind in self.paths.keys() & {"Pod", *_GATED_PATHS}:
+            for name in self.objects(kind):
+                path = f"{self.paths[kind]}/{name}"
+                self._request("PATCH", path, {"metadata": {"finalizers": None}}, may_be_gone=True)
         wait_until(lambda: not self.objects("Pod"), "all Pods are deleted")
 
     def act_as_kubelets(self, pods: dict[str, Manifest]) -> None:

@@ -17,7 +17,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
-from support.suite.programs import NOT_INSTALLED
+from support.suite.programs import NO_POD_GROUPS, NOT_INSTALLED
 from support.suite.rounds import SIZE, rounds
 
 # Seeded: a commit is green or red, whoever runs it. How fast the machine is says nothing about a test.
@@ -47,7 +47,7 @@ NEEDED = ("postgres", "browser", "kube-apiserver", "kubectl", "helm", "prometheu
 
 
 class NeededMustRun:
-    """Fails the session if a test was skipped that has one of the words of `NEEDED`."""
+    """Fails the session if a skipped test has one of the words of `NEEDED`, unless it lacked PodGroups."""
 
     def __init__(self) -> None:
         self.skipped: list[str] = []
@@ -62,7 +62,7 @@ class NeededMustRun:
 
     def _record_skip(self, nodeid: str, longrepr: object) -> None:
         reason = longrepr[2] if isinstance(longrepr, tuple) else longrepr  # not the path of the checkout
-        if any(word in f"{nodeid} {reason}".lower() for word in NEEDED):
+        if NO_POD_GROUPS not in str(reason) and any(word in f"{nodeid} {reason}".lower() for word in NEEDED):
             self.skipped.append(nodeid)
 
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
@@ -144,7 +144,9 @@ def pytest_configure(config: pytest.Config) -> None:
 
 def _needs_real_system(item: pytest.Item) -> bool:
     reasons = " ".join(mark.kwargs["reason"] for mark in item.iter_markers("skipif")).lower()
-    return "chromium" in item.fixturenames or any(word in reasons for word in NEEDED)
+    return "chromium" in item.fixturenames or any(
+        word in reasons for word in (*NEEDED, NO_POD_GROUPS.lower())
+    )
 
 
 def _is_slow_case_run(number: int, *, one_in: int = 0, ci_one_in: int = 1) -> bool:

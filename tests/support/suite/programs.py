@@ -14,6 +14,8 @@ POSTGRESQL = "PostgreSQL 15 or newer"
 KUBECTL = "kubectl 1.32 or newer"
 NOT_INSTALLED = "not installed: "
 """Begins the reason for skipping a test. The name of the program follows."""
+NO_POD_GROUPS = "KUBEBUILDER_ASSETS names no control plane that has PodGroups"
+"""The reason for skipping a test that needs a newer Kubernetes than CI can install."""
 
 
 @cache
