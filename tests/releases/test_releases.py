@@ -35,16 +35,10 @@ FOLDER = DATA / "releases"
 RELEASES = sorted(path.parent.name for path in FOLDER.glob("*/ganger.db.gz"))
 each_release = pytest.mark.parametrize("release", RELEASES)
 
-REMOVED = (
-    r"metric scheduler_pending_entities .*",
-    r"field .*/why answer\.finding",
-    r"field .*\.loses\[\]\.gpus",
-    r"field GET /ganger/v1/why answer\.items\[\]\.gpus",
-    r"field GET /ganger/v1/report answer\.(groups\[\]|total)\.gpus",
-)
+REMOVED: tuple[str, ...] = ()
 """Patterns for the lines of the last release's `surface.txt` that are gone. Each has an upgrade step."""
 
-REMOVED_FIELDS = {".finding"}
+REMOVED_FIELDS: set[str] = set()
 """The fields that are gone from each of the last release's answers."""
 
 CHANGED: dict[str, set[str]] = {}
