@@ -29,7 +29,6 @@ from ganger.history.times.moments import Moment
 from ganger.history.times.present import stopped_recorder_notes
 from ganger.interpreting.admission.label_selectors import LabelSelector, matches_labels, parse_label_selector
 from ganger.store.log import EventLog
-from ganger.worker.cluster import Cluster
 
 BEGINNING: Final = Moment(0, LATEST)
 
@@ -37,6 +36,9 @@ _POSITIONS_AT_ONCE: Final = 20_000
 """The jobs of so many positions are examined together, since they share one pass through the log."""
 
 PARTIAL_NOTE: Final = "These are only the jobs of the namespaces in which you may list Pods."
+FIRST_READ_NOTE: Final = (
+    "The recorder has only just read the cluster. Its periods are listed a minute after that read has ended."
+)
 FORBIDDEN_NOTE: Final = (
     "Some waits have no cause and no blockers, because you may not ask `why` about their jobs."
 )
@@ -103,7 +105,7 @@ def list_periods(
     page = PeriodPage(
         items=tuple(_render(each, wanted) for each in entries),
         next=place.position if has_more else None,
-        notes=tuple(_notes(cluster, wanted, period, after, entries)),
+        notes=tuple(_notes(shared, wanted, period, after, entries)),
     )
     return PageAndPlace(page, place, tuple(each.place for each in entries))
 
@@ -181,8 +183,15 @@ def _is_cause_forbidden(entry: Entry, wanted: PeriodFilter) -> bool:
 
 
 def _notes(
-    cluster: Cluster, wanted: PeriodFilter, period: SelectedPeriod, after: Moment, entries: list[Entry]
+    shared: SharedPeriodList,
+    wanted: PeriodFilter,
+    period: SelectedPeriod,
+    after: Moment,
+    entries: list[Entry],
 ) -> Iterator[str]:
+    cluster = shared.cluster
+    if shared.awaits_first_read():
+        yield FIRST_READ_NOTE
     if any(_is_cause_forbidden(each, wanted) for each in entries):
         yield FORBIDDEN_NOTE
     if wanted.can_see_namespace is not None and not wanted.namespace:

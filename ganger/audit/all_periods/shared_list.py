@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 from ganger.audit.all_periods.entries import Entry, entries_of
 from ganger.audit.all_periods.kept_waits import KeptWaits, TurnWatch
 from ganger.audit.all_periods.roster import JobName, JobRoster
+from ganger.audit.periods.examination import RecordedLists
 from ganger.audit.periods.finality import final_moment
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.history.times.moments import Moment
@@ -98,6 +99,12 @@ class SharedPeriodList:
             if not is_resting:
                 rest = min(max(_REST_FACTOR * (steady_us() - began), _MIN_REST_US), _MAX_REST_US)
                 self._rests_until = self.cluster.clock.now() + rest
+
+    def awaits_first_read(self) -> bool:
+        """Whether periods are held back, because a recorder may still be reading the cluster."""
+        if self._is_complete:
+            return False
+        return RecordedLists(self.cluster.log).start_at(self.cluster.clock.now()) is not None
 
     def entries(
         self,

@@ -2,7 +2,7 @@
 
 For a Pod without a group, the question is about its job, if that lacks nodes and its pending Pods are alike.
 A queue's refusal is about the job, too, unless that has further gangs or runs.
-A rejection that was read in a list is examined after the rest of the cluster was read. If a recorded gang
+A rejection in a list, or during one, is examined after the rest of the cluster was read. If a recorded gang
 seems to fit, it is examined again a second later, when the other changes of that moment have arrived.
 """
 
@@ -122,13 +122,13 @@ class PastGangs:
         return next((event.position - 1 for event in later if ends_wait(rejection.gang, event)), end)
 
     def _was_read_in_list(self, rejection: LoggedRejection) -> bool:
-        """Return True for a verdict that came with its object, and is old or precedes the end of a list."""
+        """Return True for a verdict that precedes the end of a list, or is old and came with its object."""
         log = self._log
+        if self._lists.end_at(rejection.at) > log.position_at(rejection.at):
+            return True
         batch = log.history(rejection.gang, after=log.position_at(rejection.at - 1), until=rejection.position)
-        if not any(event.type.endswith("Added") for event in batch):
-            return False
         is_old = rejection.at - rejection.verdicts[0].since > MAX_PAUSE_US
-        return is_old or self._lists.end_at(rejection.at) > log.position_at(rejection.at)
+        return is_old and any(event.type.endswith("Added") for event in batch)
 
 
 def _job_of(case: Case) -> Ref:

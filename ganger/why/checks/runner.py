@@ -20,6 +20,7 @@ from ganger.advising.unread_objects import NO_PODS_MESSAGE, is_pod_list_trustwor
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.kube.wording import plural
+from ganger.history.gaps import gaps_between
 from ganger.interpreting.findings.codes import NOT_READ, Code, Trait
 from ganger.interpreting.findings.finding import Effect, Finding, Stage, Topic
 from ganger.interpreting.findings.headline import sort_headline_first
@@ -118,7 +119,11 @@ def _drop_scheduling_findings(_: _Run, findings: list[Finding]) -> list[Finding]
 
 def _depends_on_unread_pods(case: Case, findings: Sequence[Finding]) -> bool:
     """Return True if no Pod was read, and only their absence suggests that the job has not started."""
-    if case.forked_at is not None or is_pod_list_trustworthy(case.cluster, case.state):
+    if case.forked_at is not None:
+        return False
+    if _precedes_first_list_of_pods(case):
+        return all(_is_about_missing_pods(each) for each in findings if each.is_blocking)
+    if is_pod_list_trustworthy(case.cluster, case.state):
         return False
     if has_unreadable(case.state, POD.name, case.ref.namespace):
         return False  # `without_unproven_absences` decides
@@ -129,6 +134,14 @@ def _depends_on_unread_pods(case: Case, findings: Sequence[Finding]) -> bool:
     return not (is_certain or is_elsewhere or has_started(case, findings))
 
 
+def _precedes_first_list_of_pods(case: Case) -> bool:
+    """Return True at a moment when a new recorder had read other kinds, but no Pod yet."""
+    if case.state.observed is None or case.state.pods:
+        return False
+    gaps = (each.gap for each in gaps_between(case.cluster.log, case.state.at, case.state.at))
+    return any(gap.cause == "listing" and POD.plural in gap.kinds for gap in gaps)
+
+
 def _lead_with_unread_pods(run: _Run, findings: list[Finding]) -> list[Finding]:
     """Keep only the doubts of the controller, and what would block the job's Pods if they are missing."""
     doubts = (each for each in findings if (each.stage, each.status) == (Stage.CONTROLLER, Effect.UNKNOWN))
@@ -137,15 +150,21 @@ def _lead_with_unread_pods(run: _Run, findings: list[Finding]) -> list[Finding]:
 
 
 def _pods_not_read_finding(case: Case) -> Finding:
-    save = "save the Pods with `kubectl get pods -A -o yaml`, and pass that file too"
+    if _precedes_first_list_of_pods(case):
+        clauses = ["the recorder had not read the Pods yet"]
+    elif is_listing_forbidden(case.state, POD):
+        clauses = [NO_PODS_MESSAGE]
+    else:
+        clauses = [
+            NO_PODS_MESSAGE,
+            "save the Pods with `kubectl get pods -A -o yaml`, and pass that file too",
+        ]
     return Finding(
         code=Code.CONTROLLER_PODS_NOT_READ,
         status=Effect.UNKNOWN,
         topic=Topic.PODS_NOT_READ,
         summary=("ganger cannot tell whether it has Pods",),
-        clauses=((NO_PODS_MESSAGE,),)
-        if is_listing_forbidden(case.state, POD)
-        else ((NO_PODS_MESSAGE,), (save,)),
+        clauses=tuple((each,) for each in clauses),
     )
 
 

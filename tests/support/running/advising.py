@@ -61,6 +61,17 @@ def refused(pod: Manifest, message: str = NO_CPU) -> Manifest:
     return {**pod, "status": {"conditions": [condition]}}
 
 
+def refused_group(group: Manifest) -> Manifest:
+    """A PodGroup with a minimum of 2, after its scheduler has placed only one member."""
+    condition = {
+        "type": "PodGroupInitiallyScheduled",
+        "status": "False",
+        "reason": "Unschedulable",
+        "message": "minCount (2) cannot be satisfied: 1 scheduled, 0 remaining",
+    }
+    return {**group, "status": {"conditions": [condition]}}
+
+
 def bound(pod: Manifest, node: str) -> Manifest:
     """`pod` after its scheduler has bound it."""
     return {**pod, "spec": {**pod["spec"], "nodeName": node}}
