@@ -38,7 +38,7 @@ from ganger.report.tracked_pods import TrackedPods
 from ganger.report.tracked_signs import TrackedSigns, may_bring_signs
 from ganger.worker.cluster import Cluster
 
-FORMAT: Final = 17
+FORMAT: Final = 18
 """The version of the rows and of the result of `serialize_checkpoint`.
 
 Raise it when the same log gives others.

@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.interpreting.findings.stops import Stop, StopCause
-from ganger.interpreting.workloads.lives.demand import DatedDemand
+from ganger.interpreting.workloads.lives.demand import DatedDemand, PartLife, demand_of
 from ganger.interpreting.workloads.lives.members import members_of
 from ganger.interpreting.workloads.lives.pod_life import PodLife
 from ganger.interpreting.workloads.lives.runs import job_life, length_of
@@ -65,6 +65,17 @@ def test_a_run_ends_at_its_stop_and_a_suspension_ends_the_wait():
         (1, 12, ()),
     ]
     assert list(life.waits_after_stops()) == [(10 * MINUTE, 20 * MINUTE)]
+
+
+@pytest.mark.parametrize(("minimum", "waited"), [(2, 0), (3, 4)], ids=["stays", "grows"])
+def test_a_gang_that_is_scaled_up_waits_if_its_minimum_grows_too(minimum, waited):
+    def demand(pods, minimum, since):
+        job = PartLife(created=0, is_group=False, is_top=True, pods=pods)
+        return demand_of([job, PartLife(created=0, is_group=True, needs=minimum)], since * MINUTE)
+
+    pods = [pod("a", 0, 0), pod("b", 0, 0), pod("c", 5, 9)]
+    life = job_life(pods, [demand(2, 2, since=0), demand(3, minimum, since=5)], created=0)
+    assert length_of(each for each in life.periods if each.is_wait) == waited * MINUTE
 
 
 def test_an_index_decides_which_member_a_replacement_continues():

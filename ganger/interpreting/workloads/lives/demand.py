@@ -37,7 +37,7 @@ class DatedDemand(msgspec.Struct, frozen=True, array_like=True, gc=False):
     `needs` is how many of the `wanted` Pods are enough to run. `is_held`: it is suspended or not admitted.
     `is_paused`: a user has done that, not a queue. `has_controller`: the job's own object was read.
     `has_object`: one of its parts exists, and is not being deleted. `called_off`, `has_failed`, `edited` and
-    `awaits_pods` are those of its parts.
+    `awaits_pods` are those of its parts. `gang_needs` is the minimum of its gang, if it has just one gang.
     """
 
     since: int = 0
@@ -53,6 +53,7 @@ class DatedDemand(msgspec.Struct, frozen=True, array_like=True, gc=False):
     edited: int = 0
     has_object: bool = False
     awaits_pods: bool = False
+    gang_needs: int = 0
 
     def wants_pod_gone(self, created: int) -> bool:
         return self.is_held or self.is_paused or self.is_scaled_to_zero or self.called_off > created
@@ -251,9 +252,9 @@ def demand_of(parts: Iterable[PartLife], since: int) -> DatedDemand:
     if top is not None and top.pods:
         wanted = top.pods
         needs = top.needs
-    is_smaller_gang = len(minimums) == 1 and 1 < minimums[0] < wanted
+    gang_needs = minimums[0] if len(minimums) == 1 else 0
     if not needs:
-        needs = sum(minimums) if is_smaller_gang or not wanted else wanted
+        needs = sum(minimums) if 1 < gang_needs < wanted or not wanted else wanted
     return DatedDemand(
         since,
         needs,
@@ -268,6 +269,7 @@ def demand_of(parts: Iterable[PartLife], since: int) -> DatedDemand:
         edited=edited,
         has_object=has_object,
         awaits_pods=awaits_pods,
+        gang_needs=min(gang_needs, needs),
     )
 
 

@@ -6,6 +6,7 @@ Pod that went down in a stop counts only until that stop, however long it takes 
 1. A job waits from its creation until the Pods that it needs run at the same time.
 2. It then runs until it falls below what it needs, or has no running Pod. Without a minimum, it does not
    need the Pods that it wants after scaling up, and the Pod of a further completion only needs a node.
+   But a gang whose minCount grows with its job needs them all.
    A service that loses some of its Pods without a stop, as in a rollout, goes on running.
 3. After that it waits again, unless a user has suspended it, or it is only being taken down.
 4. It ends as its status reports. Otherwise its Pods tell: it has succeeded if those that it needs have, and
@@ -394,7 +395,7 @@ class _Sweep:
         if self.started is not None and not demand.has_minimum:
             # With more completions than Pods at once, each success calls for a further Pod.
             needed = min(needed + succeeded if demand.needs else needed, self._most_done)
-        return max(needed, 1)
+        return max(needed, demand.gang_needs, 1)
 
     def _activity_between_runs(self, demand: DatedDemand, *, has_nodes: bool) -> Activity:
         active, bound, running, *_ = self._counts
