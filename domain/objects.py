@@ -378,6 +378,13 @@ class Group(_Namespaced, msgspec.Struct, gc=False):
     """Volcano's `minTaskMember`: how many Pods of each task belong to the minimum."""
     workload: str | None = None
     """The name of its Workload. Only the groups in the trees of a real cluster have it (decision 74)."""
+    lacks_preemption_policy: bool = False
+    """Whether a real cluster has left the field out, as it does without the gate PodGroupPreemptionPolicy.
+    Then `preemption_policy` is only the default, and the Pods decide."""
+
+    def preemption_policy_with(self, first: Pod) -> str:
+        """Return the policy that all Pods below this root must have, if `first` is tried first."""
+        return first.spec.preemption_policy if self.lacks_preemption_policy else self.preemption_policy
 
     def followers_of(self, pod: Pod) -> Followers | None:
         return next((each for each in self.followers if each.leader == pod.name), None)

@@ -317,7 +317,7 @@ def _apply_node_added(state: State, added: ev.NodeAdded, position: int, at: int)
         revision=position,
         created_us=parse_time_or(metadata.creation_timestamp, at),
     )
-    state.nodes.put(read_node(added.object))
+    state.nodes.put(read_node(added.object, is_observed=state.observed is not None))
     state.daemons.mark_node_changed(added.key)
     state.absent.pop(added.key, None)  # Pods can be on a node before it is added, or while it is gone
     hints.wake_on_node_added(state, added.key, position)
@@ -330,7 +330,7 @@ def _apply_node_updated(state: State, updated: ev.NodeUpdated, position: int, _:
     if updated.object is not UNSET:  # else only its deletion has begun, at which no filter looks
         state.node_records[record.key] = msgspec.structs.replace(record, manifest=position, revision=position)
         before = state.nodes.facts(updated.key)
-        state.nodes.put(read_node(updated.object))
+        state.nodes.put(read_node(updated.object, is_observed=state.observed is not None))
         state.daemons.mark_node_changed(updated.key)
         hints.wake_on_node_changed(state, before, position)
 

@@ -152,6 +152,11 @@ class EventLog(AppendingLog):
                 skip_or_raise(damage)
                 wanted.remove(damage.position)
 
+    def search_in_pages(self, positions: Sequence[int]) -> Iterator[StoredEvent]:
+        """Read any number of sorted positions as `search_positions` does."""
+        for first in range(0, len(positions), PAGE):
+            yield from self.search_positions(positions[first : first + PAGE])
+
     def scan_positions(self, positions: Sequence[int]) -> list[CheckedEvent]:
         """Read as `events_at_positions` does, but return the damage of an event instead of raising it."""
         return memory_of(self).events_at(positions, self._fetch_positions)

@@ -56,7 +56,7 @@ KIND_RELEASES: Final[dict[str, Release]] = {
 
 An earlier release would take such an object for a job without Pods, and report it as stuck."""
 
-BEGINNING_RELEASES: Final[dict[int, Release]] = {22: Release(0, 9, 0)}
+BEGINNING_RELEASES: Final[dict[int, Release]] = {22: Release(0, 9, 0), 23: Release(0, 10, 0)}
 """For each format of the State at a log's beginning, the first release that has it."""
 
 THIS_RELEASE: Final = max(

@@ -152,10 +152,11 @@ def priority_mismatch_text(pod: int, group: int) -> str:
     )
 
 
-def preemption_policy_mismatch_text(pod: str, group: str) -> str:
+def preemption_policy_mismatch_text(pod: str, expected: str, *, is_of_group: bool) -> str:
+    whose = " as the pod group's preemption policy" if is_of_group else ""
     return (
-        "all pods in a single pod group should have the same preemption policy as the pod group's "
-        f"preemption policy, got {pod} and {group}"
+        f"all pods in a single pod group should have the same preemption policy{whose}, "
+        f"got {pod} and {expected}"
     )
 
 

@@ -13,6 +13,7 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=
     """The parts of a Node that filters and scores read. Equal Nodes serialize identically.
 
     `allocatable` is in base units and includes `pods`. `images` maps each image name to its size in bytes.
+    `features` are its `status.declaredFeatures`, or None if the log does not show them.
     """
 
     name: str
@@ -21,11 +22,14 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=
     taints: tuple[Taint, ...] = ()
     unschedulable: bool = False
     images: dict[str, int] = {}
+    features: tuple[str, ...] | None = ()
 
 
-def node_facts(manifest: Mapping[str, Any]) -> NodeFacts:
+def node_facts(manifest: Mapping[str, Any], *, is_observed: bool = False) -> NodeFacts:
+    """Parse a Node. An observed one has `declaredFeatures`, also empty ones, if its recorder kept them."""
     metadata, spec, status = (manifest.get(part) or {} for part in ("metadata", "spec", "status"))
     allocatable = parse_amounts(status.get("allocatable") or {})
+    features = status.get("declaredFeatures")
     return NodeFacts(
         name=metadata["name"],
         labels=dict(sorted((metadata.get("labels") or {}).items())),
@@ -33,6 +37,7 @@ def node_facts(manifest: Mapping[str, Any]) -> NodeFacts:
         taints=tuple(map(parse_taint, spec.get("taints") or ())),
         unschedulable=bool(spec.get("unschedulable")),
         images=dict(sorted(_image_sizes(status).items())),
+        features=None if features is None and is_observed else tuple(sorted(features or ())),
     )
 
 

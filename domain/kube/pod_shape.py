@@ -10,6 +10,7 @@ from typing import Any
 import msgspec
 
 from ganger.domain.errors import PluginError
+from ganger.domain.kube.declared_features import needed_features
 from ganger.domain.kube.host_ports import ANY_ADDRESS, HostPort
 from ganger.domain.kube.node_selectors import Preference, SelectorTerm, parse_selector_terms, parse_term
 from ganger.domain.kube.pod_affinity import (
@@ -40,7 +41,8 @@ class PodShape(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=T
 
     `requests` are sorted by resource, without zeros and without `pods`. `scored_cpu` and `scored_memory` are
     the requests for scoring, with defaults for containers that request none. `required` has the required node
-    affinity terms, or is None. `images` has one name for each container.
+    affinity terms, or is None. `images` has one name for each container and each image volume. `features`
+    are those that its node must declare.
 
     `peer` has the Pod's labels, namespace and Pod affinity. It is None if no rule between Pods applies, so
     that Pods with different labels can share a shape. Third-party plugins read it through `labels` and
@@ -65,6 +67,7 @@ class PodShape(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=T
     node_name: str | None = None
     from_devices: tuple[str, ...] = ()
     claimant: str | None = None
+    features: tuple[str, ...] = ()
 
     @property
     def without_claims(self) -> PodShape:
@@ -123,16 +126,23 @@ def shape_of(
             Preference(one["weight"], parse_term(one["preference"])) for one in affinity.get(PREFERRED) or ()
         ),
         host_ports=tuple(sorted(set(_host_ports(spec)))),
-        images=tuple(
-            sorted(_with_default_tag(container.get("image") or "") for container in _all_containers(spec))
-        ),
+        images=tuple(sorted(map(_with_default_tag, _images(spec)))),
         spread=spread,
         peer=peer if spread or peer.terms is not None else None,
+        features=tuple(needed_features(spec, _all_containers(spec))),
     )
 
 
 def _all_containers(spec: Mapping[str, Any]) -> list[Mapping[str, Any]]:
     return [*(spec.get("containers") or ()), *(spec.get("initContainers") or ())]
+
+
+def _images(spec: Mapping[str, Any]) -> Iterator[str]:
+    yield from (container.get("image") or "" for container in _all_containers(spec))
+    for volume in spec.get("volumes") or ():
+        match volume:
+            case {"image": {"reference": str(reference)}}:
+                yield reference
 
 
 def _host_ports(spec: Mapping[str, Any]) -> Iterator[HostPort]:

@@ -12,12 +12,13 @@ from ganger.domain.nodes.claim_usage import ClaimUsage, PluginText
 from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.nodes.plugins.registry import FILTER_NAMES, NODE_FILTERS, TOPOLOGY_FILTERS, USAGE_FILTERS
+from ganger.domain.nodes.plugins.registry import FILTER_NAMES, TOPOLOGY_FILTERS, USAGE_FILTERS
 from ganger.domain.nodes.topology_counts import TopologyCounts, relevant_topology_counts
 from ganger.domain.nodes.verdict import FilterVerdict
 
-_FILTER_ORDER = {name: turn for turn, name in enumerate(FILTER_NAMES) if turn >= len(NODE_FILTERS)}
-"""The order of the filters that come after those which read only the node."""
+_FIRST_USAGE_TURN = FILTER_NAMES.index(USAGE_FILTERS[0].name)
+_FILTER_ORDER = {name: turn for turn, name in enumerate(FILTER_NAMES) if turn >= _FIRST_USAGE_TURN}
+"""The order of the filters from the first that reads more than the node. All others come before them."""
 
 
 class Evaluation(msgspec.Struct, frozen=True):
@@ -122,14 +123,18 @@ def run_filters(usage: NodeUsage, shape: PodShape) -> Evaluation:
 
 
 def all_filter_verdicts(usage: NodeUsage, shape: PodShape) -> list[FilterVerdict]:
-    """Return each filter's verdict on all nodes, except for the volume and device filters."""
+    """Return each filter's verdict on all nodes, in order, except for the volume and device filters."""
     checks = [*node_eligibility(usage, shape).verdicts]
     checks += [
         plugin.verdict(usage, shape) for plugin in USAGE_FILTERS if usage.profile.has_filter(plugin.name)
     ]
     if (counts := relevant_topology_counts(usage, shape)) is not None:
         checks += _topology_verdicts_with_nominees(counts, usage)
-    return checks
+    return sorted(checks, key=_turn_of)
+
+
+def _turn_of(plugin: FilterVerdict | str) -> int:
+    return _FILTER_ORDER.get(plugin if isinstance(plugin, str) else plugin.filter, 0)
 
 
 def _add_claim_filters(others: Evaluation, claims: ClaimUsage, pod: str) -> Evaluation:
@@ -140,9 +145,7 @@ def _add_claim_filters(others: Evaluation, claims: ClaimUsage, pod: str) -> Eval
         return _refuse_all_nodes(answers, len(left))
     unresolvable, verdicts = ~left, []
     turns: list[FilterVerdict | str] = [*others.verdicts, *answers]
-    for turn in sorted(
-        turns, key=lambda each: _FILTER_ORDER.get(each if isinstance(each, str) else each.filter, 0)
-    ):
+    for turn in sorted(turns, key=_turn_of):
         if isinstance(turn, FilterVerdict):
             verdict = turn.restricted_to(left)
         elif (error := answers[turn].first_error(claims.claimant(pod), left)) is not None:

@@ -112,6 +112,7 @@ def is_single_below_all(group: Group, above: Group) -> bool:
 def _find_pod_mismatch(state: State, tree: Tree, members: Sequence[Pod]) -> Fault | None:
     root = tree.group
     first = members[0].spec.scheduler
+    policy = root.preemption_policy_with(members[0])
     agreeing: set[SchedulingSpec] = set()
     for pod in (*members, *bound_members_in_order(state, tree)):
         if pod.spec in agreeing:
@@ -123,11 +124,11 @@ def _find_pod_mismatch(state: State, tree: Tree, members: Sequence[Pod]) -> Faul
             continue
         if spec.priority != root.priority:
             return Fault(TreeRule.PRIORITY, texts.priority_mismatch_text(spec.priority, root.priority))
-        if spec.preemption_policy != root.preemption_policy:
-            return Fault(
-                TreeRule.PREEMPTION_POLICY,
-                texts.preemption_policy_mismatch_text(spec.preemption_policy, root.preemption_policy),
+        if spec.preemption_policy != policy:
+            text = texts.preemption_policy_mismatch_text(
+                spec.preemption_policy, policy, is_of_group=not root.lacks_preemption_policy
             )
+            return Fault(TreeRule.PREEMPTION_POLICY, text)
         agreeing.add(pod.spec)
     return None
 

@@ -74,12 +74,17 @@ def units_below_priority(state: State, priority: int) -> list[DisruptionUnit]:
 def never_preempts(state: State, entity: Entity, pods: Iterable[Pod]) -> bool:
     """Whether the preemption policy of `entity`, with its pending `pods`, is Never.
 
-    A gang of another system has no such policy of its own, so in a real cluster each of its Pods decides.
+    In a real cluster, a gang of another system has no such policy of its own, and a native group may lack it.
+    Then each of its Pods decides. Source: kube-scheduler 1.37, resolvePreemptionPolicy.
     """
     root = state.group_of(entity.name)
     if root is not None and root.preemption_policy == "Never":
         return True
-    pods_decide = root is None or (root.foreign and has_rules_of_ganger_schedule(state, root))
+    pods_decide = (
+        root is None
+        or root.lacks_preemption_policy
+        or (root.foreign and has_rules_of_ganger_schedule(state, root))
+    )
     return pods_decide and any(pod.spec.preemption_policy == "Never" for pod in pods)
 
 

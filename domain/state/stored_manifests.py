@@ -157,8 +157,8 @@ def read_metadata(raw: msgspec.Raw) -> Metadata:
         raise CorruptLog(f"not an object: {error}") from error
 
 
-def read_node(raw: msgspec.Raw) -> NodeFacts:
-    return node_facts(_decode_json(raw))
+def read_node(raw: msgspec.Raw, *, is_observed: bool = False) -> NodeFacts:
+    return node_facts(_decode_json(raw), is_observed=is_observed)
 
 
 def read_group(
@@ -198,6 +198,7 @@ def read_group(
         preference=_parse_preferred_topology(spec.get(PREFERRED_TOPOLOGY_FIELD)),
         task_minimums=tuple(_parse_task_minimums(spec.get(TASK_MINIMUMS))),
         workload=_parse_workload_name(spec) if is_observed and is_in_tree else None,
+        lacks_preemption_policy=is_observed and not foreign and "preemptionPolicy" not in spec,
     )
 
 

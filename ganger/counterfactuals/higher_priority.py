@@ -51,8 +51,8 @@ def search_higher_priority(context: SearchContext, prover: Prover) -> Iterator[R
 
 
 def _never_preempts(context: SearchContext) -> bool:
-    root = context.groups[0] if context.groups else None
-    own = context.waiting_pods[0].spec.preemption_policy if root is None else root.preemption_policy
+    first = context.waiting_pods[0]
+    own = context.groups[0].preemption_policy_with(first) if context.groups else first.spec.preemption_policy
     return own != PREEMPT_LOWER
 
 

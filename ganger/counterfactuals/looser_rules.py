@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from ganger.counterfactuals.fewest_groups import for_fewest_groups
 from ganger.counterfactuals.search_context import SearchContext, leave_unchanged, remedy_naming_pods
 from ganger.counterfactuals.trials import Prover
+from ganger.domain.kube.declared_features import RESTART_ALL, RESTART_ALL_ACTION
 from ganger.domain.kube.label_difference import find_unmet_node_labels
 from ganger.domain.kube.node_selectors import Requirement, equals_requirement, parse_term, selector_text
 from ganger.domain.kube.pod_affinity import REQUIRED
@@ -146,6 +147,13 @@ def _drop_host_ports(pod: Manifest) -> None:
             port.pop("hostPort", None)
 
 
+def _drop_restart_all_rules(pod: Manifest) -> None:
+    for container in (*pod["spec"]["containers"], *(pod["spec"].get("initContainers") or ())):
+        rules = container.pop("restartPolicyRules", None) or ()
+        if left := [each for each in rules if each.get("action") != RESTART_ALL_ACTION]:
+            container["restartPolicyRules"] = left
+
+
 def _affinity_terms_predicate(field: str) -> Callable[[PodShape], bool]:
     return lambda shape: bool(
         shape.peer is not None and shape.peer.terms is not None and getattr(shape.peer.terms, field)
@@ -175,6 +183,11 @@ _RULES = (
         _required_affinity_dropper("podAntiAffinity"),
     ),
     _DroppableRule("host ports", lambda shape: bool(shape.host_ports), _drop_host_ports),
+    _DroppableRule(
+        f"restart rules with the action {RESTART_ALL_ACTION}",
+        lambda shape: RESTART_ALL in shape.features,
+        _drop_restart_all_rules,
+    ),
 )
 
 

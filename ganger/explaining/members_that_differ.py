@@ -64,7 +64,8 @@ def differing_groups(state: State, root: Group) -> list[Group]:
 def differing_pods(state: State, root: Group, members: Sequence[Pod]) -> list[Pod]:
     """Return the pending or bound Pods whose priority, preemption policy or scheduler is the odd one out.
 
-    Priority and policy are compared with the root group, the scheduler with the first of `members`.
+    Priority and policy are compared with the root group, the scheduler with the first of `members`. So is the
+    policy, if the root has none.
     """
     first = members[0].spec.scheduler
     of_other_schedulers = (
@@ -73,11 +74,8 @@ def differing_pods(state: State, root: Group, members: Sequence[Pod]) -> list[Po
     pods = (*members, *of_other_schedulers, *state.bound_pods_below(root.kind, root.key))
     if root.alpha is not None:
         return [pod for pod in pods if pod.spec.scheduler != first]
-    return [
-        pod
-        for pod in pods
-        if _scheduler_priority_and_policy(pod) != (first, root.priority, root.preemption_policy)
-    ]
+    expected = (first, root.priority, root.preemption_policy_with(members[0]))
+    return [pod for pod in pods if _scheduler_priority_and_policy(pod) != expected]
 
 
 def _scheduler_priority_and_policy(pod: Pod) -> tuple[str, int, str]:
@@ -149,7 +147,8 @@ def _differing_pods_cause(state: State, root: Group, members: Sequence[Pod]) -> 
         but = f"{root.kind} {root.name} has {_describe_priority(state, root.priority)}"
     else:
         what = f"preemption policy {this.preemption_policy}"
-        but = f"{root.kind} {root.name} has {root.preemption_policy}"
+        who = "other members have" if root.lacks_preemption_policy else f"{root.kind} {root.name} has"
+        but = f"{who} {root.preemption_policy_with(members[0])}"
     runs = "" if first.node is None else f" on {first.node}" if len(alike) == 1 else " on nodes"
     summary = f"{count_noun(len(alike), 'Pod')} of the gang {by_count(len(alike), 'has', 'have')} {what}"
     which = f"{by_count(len(alike), 'that is', 'these are')} {format_pod_names(alike)}{runs}"

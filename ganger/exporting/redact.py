@@ -21,7 +21,7 @@ from ganger.domain.events.hash_chain import chained_hash
 from ganger.domain.events.upcasters import EVENT_READER, encode_event_for_append
 from ganger.domain.reducer import fold
 from ganger.domain.scheduler_version import has_earlier_rules, is_replayed_by_default
-from ganger.domain.state.snapshots.codec import decode_state, encode_state, format_of
+from ganger.domain.state.snapshots.codec import encode_state, format_of
 from ganger.domain.state.state import State
 from ganger.interpreting.observing.read_redactor import ReadRedactor
 from ganger.interpreting.redaction.claims import (
@@ -44,6 +44,7 @@ from ganger.store.beginnings import LogStartWithEvents, StateLine
 from ganger.store.chain import EMPTY_HEAD, ChainChecker, LogHead, StoredEvent
 from ganger.store.files.archive import format_event_line, format_header_line, format_start_lines
 from ganger.store.log import ATTEMPT, EventLog
+from ganger.store.saved_states import state_at_start
 from ganger.store.verify import verify_log_start
 from ganger.worker.controllers.manager import ACTOR as CONTROLLER_MANAGER
 from ganger.worker.kubelet import ACTOR as KUBELET
@@ -145,7 +146,7 @@ def _initial_state(log: EventLog) -> State:
     if start is None:
         return State()
     verify_log_start(log)
-    saved = decode_state(start.state.state)
+    saved = state_at_start(start, log.search_in_pages)
     if saved.observed is None or not can_be_rebuilt(saved, _decode_carried_events(log)):
         raise _unredactable_start_error(log)
     return saved

@@ -28,6 +28,7 @@ from ganger.store.damage_marks import Damage
 from ganger.store.errors import StoreDamaged, StoreError
 from ganger.store.files.backup import IntactPart
 from ganger.store.log import EventLog
+from ganger.store.saved_states import with_reread_manifests
 from ganger.store.snapshots import Snapshots
 from ganger.store.verify import verify_events_after, verify_log
 
@@ -95,7 +96,7 @@ def _load_snapshot(log: EventLog, position: int) -> tuple[State, int]:
     for version in reversed(range(min(READABLE_FORMATS), SNAPSHOT_FORMAT + 1)):
         body, _ = Snapshots(log.store, log.stream, format=version).read_body_or_fault(position)
         if body is not None:
-            return decode_state(body), version
+            return with_reread_manifests(decode_state(body), log.search_in_pages), version
     raise CorruptLog("the snapshot cannot be used", position=position)
 
 

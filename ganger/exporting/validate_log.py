@@ -55,6 +55,7 @@ from ganger.replay.decision_replayer import decode_logged_attempt
 from ganger.replay.sources import ArchivedLog
 from ganger.store.beginnings import LogStart
 from ganger.store.chain import StoredEvent
+from ganger.store.saved_states import state_at_start
 from ganger.worker.object_views import Record, as_api_object, manifest_in, record_of, records_of
 
 ProgressCallback = Callable[[int], None]
@@ -98,9 +99,9 @@ class _LogInValidation(ArchivedLog):
 def _validated_events(log: ArchivedLog) -> Iterator[StoredEvent]:
     """Validate the log's beginning at once, and each event before it is yielded."""
     start = log.beginning()
-    validation = _LogValidator(State() if start is None else _decode_start_state(start), log.attempts())
     if start is not None:
-        validation.check_carried_events(log.carried_events())
+        _LogValidator(_decode_start_state(start), ()).check_carried_events(log.carried_events())
+    validation = _LogValidator(state_at_start(start, log.older_events_at), log.attempts())
 
     def check_each() -> Iterator[StoredEvent]:
         for stored in log.events():

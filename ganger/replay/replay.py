@@ -42,7 +42,6 @@ from ganger.domain.kube.kinds import CLAIM_KINDS
 from ganger.domain.reducer import fold
 from ganger.domain.scheduler_version import is_replayed_by_default
 from ganger.domain.state.gpu.idle_nominations import ends_expired_nomination
-from ganger.domain.state.snapshots.codec import decode_state
 from ganger.domain.state.state import State
 from ganger.replay.advice_replayer import AdviceReplayer
 from ganger.replay.decision_replayer import DecisionReplayer, LoggedAttempt, decode_logged_attempt
@@ -52,6 +51,7 @@ from ganger.replay.snapshot_checker import SnapshotChecker
 from ganger.replay.sources import ArchivedLog, ReplaySource, StoredLog
 from ganger.store.chain import EMPTY_HEAD, ChainChecker, StoredEvent, require_columns_of_line
 from ganger.store.log import ATTEMPT, before_log_start_error
+from ganger.store.saved_states import state_at_start
 from ganger.store.snapshots import Snapshots
 
 # The manual names this module as the place of `ArchivedLog` and `StoredLog`.
@@ -123,13 +123,9 @@ class Replay:
         self._against_current = against_current
 
         beginning = source.beginning()
-        if beginning is None:
-            self.state = State()
-            self._chain = ChainChecker(EMPTY_HEAD)
-        else:
-            # A window or a pruned log lacks its first events, and has the State after them instead.
-            self.state = decode_state(beginning.state.state)
-            self._chain = ChainChecker(beginning.head)
+        # A window or a pruned log lacks its first events, and has the State after them instead.
+        self.state = state_at_start(beginning, source.older_events_at)
+        self._chain = ChainChecker(EMPTY_HEAD if beginning is None else beginning.head)
         self._begins = self.state.position
         self._snapshots = SnapshotChecker(snapshots)
 

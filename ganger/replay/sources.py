@@ -1,6 +1,6 @@
 """The logs that a replay can read: a stream of a store, or a file."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from os import PathLike
 from pathlib import Path
 from typing import Protocol
@@ -22,6 +22,10 @@ class ReplaySource(Protocol):
 
     def beginning(self) -> LogStart | None:
         """Return the State at which the log begins; None if it begins at position 1."""
+        ...
+
+    def older_events_at(self, positions: Sequence[int]) -> Iterator[StoredEvent]:
+        """Yield the events at these sorted positions, to which a saved State of the log refers."""
         ...
 
     def events(self) -> Iterator[StoredEvent]:
@@ -47,6 +51,9 @@ class StoredLog:
 
     def beginning(self) -> LogStart | None:
         return self.log.read_start()
+
+    def older_events_at(self, positions: Sequence[int]) -> Iterator[StoredEvent]:
+        return self.log.search_in_pages(positions)
 
     def events(self) -> Iterator[StoredEvent]:
         """All events, oldest first."""
@@ -86,6 +93,10 @@ class ArchivedLog:
         with open_archive(self.path, "r") as source:
             for event, _ in read_archive(read_lines(source)).carried:
                 yield event
+
+    def older_events_at(self, positions: Sequence[int]) -> Iterator[StoredEvent]:
+        wanted = set(positions)
+        return (event for event in self.carried_events() if event.position in wanted)
 
     def events(self) -> Iterator[StoredEvent]:
         """All events, oldest first. Raises BadArchive if the file is damaged."""

@@ -48,7 +48,7 @@ class Actuator(Protocol):
 # Whether a decision is still valid when it is carried out. The API server checks none of this.
 
 
-_NODE_FILTERS: Final = ("NodeUnschedulable", "TaintToleration", "NodeAffinity")
+_NODE_FILTERS: Final = ("NodeUnschedulable", "TaintToleration", "NodeAffinity", "NodeDeclaredFeatures")
 
 
 def node_rejection_reason(state: State, pod: Pod) -> str | None:

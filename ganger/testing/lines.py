@@ -10,13 +10,13 @@ from ganger.domain.devices.resource_claims import EXTENDED_RESOURCE_ANNOTATION
 from ganger.domain.events.envelope import decode_line, encode_line
 from ganger.domain.events.hash_chain import GENESIS, chained_hash
 from ganger.domain.events.upcasters import EVENT_READER
-from ganger.domain.state.snapshots.codec import decode_state
 from ganger.domain.state.state import State
 from ganger.replay.replay import DECISION_TYPES
 from ganger.replay.sources import ArchivedLog, ReplaySource, StoredLog
 from ganger.store.beginnings import LogStart
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
+from ganger.store.saved_states import state_at_start
 from ganger.testing.manifests import Manifest
 from ganger.testing.memory_cluster import MemoryCluster
 from ganger.testing.memory_log import draft_of
@@ -42,6 +42,10 @@ class Lines:
 
     def beginning(self) -> LogStart | None:
         return self._beginning
+
+    def older_events_at(self, positions: Sequence[int]) -> Iterator[StoredEvent]:
+        """Yield nothing: these lines have no events from before their beginning."""
+        return iter(())
 
     def events(self) -> Iterator[StoredEvent]:
         """All events, oldest first."""
@@ -89,8 +93,7 @@ def manifest_in(event: ev.Event, field: str = "object") -> Manifest:
 
 def initial_state_of(source: ReplaySource) -> State:
     """Return a new State as it was before the log's first event."""
-    beginning = source.beginning()
-    return State() if beginning is None else decode_state(beginning.state.state)
+    return state_at_start(source.beginning(), source.older_events_at)
 
 
 def lines_of(cluster: MemoryCluster) -> list[bytes]:

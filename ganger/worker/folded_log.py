@@ -29,6 +29,7 @@ from ganger.store.fair_lock import FairLock
 from ganger.store.log import MAX_POSITION, EventLog, before_log_start_error
 from ganger.store.patience import current_patience, limited_patience
 from ganger.store.read_memory import forget_reads
+from ganger.store.saved_states import state_at_start
 from ganger.store.skipped_damage import skip_or_raise, skipped_events
 from ganger.worker.clocks import Clock
 from ganger.worker.lending_lock import LendingLock
@@ -435,8 +436,7 @@ def first_state(log: EventLog) -> State:
 
     Raises CorruptLog if it has a format that this program does not know.
     """
-    start = log.read_start()
-    return State() if start is None else decode_state(start.state.state)
+    return state_at_start(log.read_start(), log.search_in_pages)
 
 
 def snapshot_interval(state: State) -> int:

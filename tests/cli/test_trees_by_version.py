@@ -115,11 +115,14 @@ def test_a_redacted_window_keeps_the_workloads_apart_and_hides_their_names(gange
 
 @pytest.mark.parametrize("objects", [TWO_WORKLOADS, [a_group(**OTHER_WORKLOAD)]], ids=["tree", "no tree"])
 def test_only_a_tree_adds_to_the_state_that_0_5_0_reads(folder, objects):
+    objects = [each | {"spec": each["spec"] | {"preemptionPolicy": "Never"}} for each in objects]
     with observed(folder, added(*cluster_of(38, *objects))) as cluster:
         body = encode_state(cluster.state)
         restored = decode_state(body)
         assert (restored.groups, restored.composites) == (cluster.state.groups, cluster.state.composites)
-    without_workloads = msgspec.msgpack.encode(msgspec.msgpack.decode(body, type=_EncodedState))
+    without_workloads = msgspec.msgpack.encode(
+        msgspec.msgpack.decode(body)[: len(_EncodedState.__struct_fields__)]
+    )
     assert (body != without_workloads) == bool(restored.composites)
     assert encode_state(decode_state(without_workloads)) == without_workloads
 

@@ -14,7 +14,7 @@ _MAX_PER_IMAGE = 1000 * _MEBIBYTE
 
 
 class ImageLocality(FactsScore):
-    """Prefers nodes that already have a Pod's container images, as in kube-scheduler 1.37."""
+    """Prefers nodes that have the images of a Pod's containers and volumes, as in kube-scheduler 1.37."""
 
     name = "ImageLocality"
     weight = "image_locality"

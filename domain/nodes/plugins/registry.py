@@ -19,6 +19,7 @@ from ganger.domain.nodes.plugins.image_locality import ImageLocality
 from ganger.domain.nodes.plugins.installed import Plugin, installed
 from ganger.domain.nodes.plugins.inter_pod_affinity import InterPodAffinity
 from ganger.domain.nodes.plugins.node_affinity import NodeAffinityPlugin
+from ganger.domain.nodes.plugins.node_declared_features import NodeDeclaredFeatures
 from ganger.domain.nodes.plugins.node_name import NodeName
 from ganger.domain.nodes.plugins.node_ports import NodePorts
 from ganger.domain.nodes.plugins.node_resources_fit import NodeResourcesFit
@@ -42,6 +43,7 @@ DEFAULT_FILTERS: tuple[Filter, ...] = (
     PodTopologySpread(),
     InterPodAffinity(),
     DynamicResources(),
+    NodeDeclaredFeatures(),
 )
 
 FILTER_NAMES = tuple(each.name for each in DEFAULT_FILTERS)

@@ -60,12 +60,13 @@ def _pools_awaited_by_namespaces(state: State) -> Iterator[tuple[str, PodShape]]
 
 @bounded_cache(4096, key_bytes=2048)
 def _node_pool_selecting_shape(shape: PodShape, named: tuple[str, ...]) -> PodShape:
-    """Reduce a Pod shape to what selects its node pool: GPU types, tolerations, node selector, affinity."""
+    """Reduce a Pod shape to what selects its node pool: GPU types, and what the node filters read."""
     return PodShape(
         requests=tuple((name, 1) for name, _ in shape.requests if is_gpu(name, named)),
         tolerations=shape.tolerations,
         node_selector=shape.node_selector,
         required=shape.required,
+        features=shape.features,
     )
 
 

@@ -30,27 +30,30 @@ from ganger.domain.state.daemon_nominations import derive_daemon_nominations
 from ganger.domain.state.gpu.policy_state import HeldNodes, JobRecord, Setbacks
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.snapshots.columns import GroupColumns, PodColumns, SpecColumns
+from ganger.domain.state.snapshots.short_forms import shortened
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SpecCache
 
-FORMAT = 22
+FORMAT = 23
 """The newest version of the encoded form."""
 
+_GANG_TIMES_FORMAT = 22
 _PLAIN_FORMAT = 21
-"""The version of a State that needs nothing of `FORMAT`. 0.8.0 can read a log that begins with such a State,
-so a prune does not take away the way back to that release."""
+"""The versions of States that need nothing of a newer one. 0.9.0 can read a log that begins with such a
+State, so a prune does not take away the way back to that release."""
 
 SNAPSHOT_FORMAT = FORMAT + 2
 """The version of a store's snapshots; others are not used. It grows with `FORMAT`, but is two ahead, since it
 has also grown twice without a new encoding: snapshots up to 21 were folded without a check of the events'
 hashes, and those of 22 lack the Workloads of groups."""
 
-LAYOUT_DIGEST = "8b3d4ed8fc34c1b7"
+LAYOUT_DIGEST = "7fc5503f8c406231"
 """A digest of the fields and types of all structs in this FORMAT. A test fails if one of them changes."""
 
-READABLE_FORMATS = (7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, FORMAT)
+READABLE_FORMATS = (7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, FORMAT)
 """The versions in which a window of a log may begin. Each lacks what its row and the rows above it name.
 
+22  declared features, image volumes, and the lack of a preemptionPolicy: see `reread_manifests`
 21  gated preemptors; why gangs are short
 20  the `scope` of a source
 19  the `operator_job` of Pods
@@ -117,15 +120,33 @@ class _EncodedStateWithGangTimes(_EncodedStateWithWorkloads, kw_only=True):
     short_by_binding: dict[str, int | None] = {}
 
 
+class _WholeEncodedState(_EncodedStateWithGangTimes, kw_only=True):
+    """Adds the last element of version 23."""
+
+    without_preemption_policy: list[str] = []
+    """The subjects of the groups that lack it."""
+
+
 _encode = msgspec.msgpack.Encoder().encode
-_decode = msgspec.msgpack.Decoder(_EncodedStateWithGangTimes).decode
+_decode = msgspec.msgpack.Decoder(_WholeEncodedState).decode
 
 
 def format_of(state: State) -> int:
     """The version in which `state` is encoded: the oldest that can hold it."""
-    if state.gpu.gated_preemptors or state.gpu.short_by_binding:
+    if (
+        _subjects_without_preemption_policy(state)
+        or any(state.nodes.facts(name).features != () for name in state.node_records)
+        or any(pod.spec.shape.features for pod in state.pods.values())
+    ):
         return FORMAT
+    if state.gpu.gated_preemptors or state.gpu.short_by_binding:
+        return _GANG_TIMES_FORMAT
     return _PLAIN_FORMAT
+
+
+def _subjects_without_preemption_policy(state: State) -> list[str]:
+    groups = (*state.composites.values(), *state.groups.values())
+    return [group.subject for group in groups if group.lacks_preemption_policy]
 
 
 def encode_state(state: State) -> bytes:
@@ -138,6 +159,12 @@ def encode_state(state: State) -> bytes:
         kind: [objects[key] for key in sorted(objects)]
         for kind, objects in sorted(state.read_objects.items())
     }
+    for column in (encoded.specs.unlabeled, encoded.groups.followers):
+        if column is not None:
+            column.values = shortened(column.values)
+    encoded.nodes = shortened(encoded.nodes)
+    encoded.vacancies = shortened(encoded.vacancies)
+    encoded.lost_replicas = shortened(encoded.lost_replicas)
     return _encode(encoded)
 
 
@@ -192,6 +219,14 @@ def _to_encoded_state(state: State) -> _EncodedState:
     short = dict(sorted(state.gpu.short_by_binding.items()))
     # Use the shortest form that has everything, so that earlier releases can read as many windows as
     # possible. They encode a window's State again, and refuse it if the bytes differ.
+    if lacking := _subjects_without_preemption_policy(state):
+        return _WholeEncodedState(
+            **msgspec.structs.asdict(encoded),
+            workloads=workloads,
+            gated_preemptors=gated,
+            short_by_binding=short,
+            without_preemption_policy=lacking,
+        )
     if gated or short:
         return _EncodedStateWithGangTimes(
             **msgspec.structs.asdict(encoded),
@@ -243,9 +278,10 @@ def _decode_and_rebuild(
     state.specs = specs
     # 3. Add groups, nodes, and the records that need no index.
     state.nodes.pods_on_nodes.namespaces.update(encoded.namespaces)
-    if encoded.workloads:
+    if (lacking := set(encoded.without_preemption_policy)) or encoded.workloads:
         for group in (*composites, *groups):
             group.workload = encoded.workloads.get(group.subject)
+            group.lacks_preemption_policy = group.subject in lacking
     state.load_groups((*composites, *groups))
     state.deleting_groups = {group.key: None for group in groups if group.deletion is not None}
     for record, facts in encoded.nodes:

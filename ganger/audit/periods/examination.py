@@ -40,6 +40,7 @@ _KEEPS_FROM_NODES: Final = frozenset(
     for obstacle in (
         Obstacle.AFFINITY,
         Obstacle.CORDONS,
+        Obstacle.FEATURES,
         Obstacle.TAINTS,
         Obstacle.TOPOLOGY,
         Obstacle.VOLUMES,

@@ -83,6 +83,7 @@ TITLES: Final = {
     "creation.webhookFailed": "Webhook cannot be called",
     "scheduling.affinity": "Selector or affinity excludes the nodes",
     "scheduling.cordons": "Nodes are cordoned",
+    "scheduling.features": "Nodes lack a feature",
     "scheduling.deadlock": "Partly started jobs are deadlocked",
     "scheduling.devicePluginGone": "Device plugin reports no devices",
     "scheduling.devicesUnhealthy": "Devices are unhealthy",

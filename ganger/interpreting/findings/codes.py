@@ -190,6 +190,7 @@ class Code:
     SCHEDULING_NODES_CHOSEN: Final = "scheduling.nodesChosen"
     SCHEDULING_NOT_JUDGED: Final = "scheduling.notJudged"
     SCHEDULING_PLUGIN: Final = "scheduling.plugin"
+    SCHEDULING_FEATURES: Final = _declare("scheduling.features", Trait.LIFTED_BY_NEW_NODES)
     SCHEDULING_PORTS: Final = _declare("scheduling.ports", Trait.LIFTED_BY_NEW_NODES)
     SCHEDULING_PREEMPTION: Final = _declare("scheduling.preemption", Trait.PREEMPTS)
     SCHEDULING_PREEMPTION_PAUSED: Final = _declare("scheduling.preemptionPaused", Trait.ONLY_DELAYS)

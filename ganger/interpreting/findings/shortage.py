@@ -34,6 +34,7 @@ class Obstacle(enum.StrEnum):
 
     AFFINITY = "affinity"
     CORDONS = "cordons"
+    FEATURES = "features"
     PORTS = "ports"
     RESOURCE_CLAIMS = "resourceClaims"
     RESOURCES = "resources"

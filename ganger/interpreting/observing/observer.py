@@ -403,6 +403,7 @@ class Observer:
             node = decode_as(seen.object, TrimmedNode)
             if node.status.allocatable is None:  # as the API server does, in SetDefaults_NodeStatus
                 node.status.allocatable = node.status.capacity
+            node.status.declared_features = node.status.declared_features or []  # see `node_facts`
             metadata, body = node.metadata, msgspec.Raw(canonical_json(node))
         else:
             metadata = decode_as(seen.object, TrimmedObject).metadata

@@ -19,6 +19,7 @@ from ganger.domain.events.envelope import canonical_json
 from ganger.domain.events.observed_events import UnreadableKind
 from ganger.domain.events.upcasters import stated_scope
 from ganger.domain.kube.alpha_groups import ALPHA_VERSIONS, VERSION_ANNOTATION
+from ganger.domain.kube.declared_features import RESTART_ALL_ACTION, SETTING_BY_FEATURE
 from ganger.domain.kube.gpu_names import HAMI_SCHEDULER
 from ganger.domain.kube.kinds import DEVICE_CLASS, DEVICE_KINDS, NODE, POD
 from ganger.domain.kube.messages import NODE_SHUTDOWN_MESSAGE
@@ -108,7 +109,6 @@ _DROPPED_FIELDS = frozenset(
         "securityContext",
         "startupProbe",
         "volumeDevices",
-        "volumeMounts",
         "workingDir",
     }
 )
@@ -464,7 +464,7 @@ class Redactor:
         return {
             field: self._redact_field(field, value)
             for field, value in fields.items()
-            if field not in _DROPPED_FIELDS
+            if field not in _DROPPED_FIELDS and (field != "volumeMounts" or _mount_options_in(value))
         }
 
     def _redact_field(self, field: str, value: Any) -> Any:
@@ -477,10 +477,12 @@ class Redactor:
                 return [self._redact_requirement(each) for each in value]
             if field == "names":
                 return [self._redact_image(each) for each in value]
+            if field == "declaredFeatures":
+                return [each if each in SETTING_BY_FEATURE else self.name(each) for each in value]
+            if field == "volumeMounts":
+                value = _mount_options_in(value)
             if field == "volumes":
-                value = [
-                    each for each in value if isinstance(each, dict) and parse_pod_volumes({field: [each]})
-                ]
+                value = list(filter(_is_read_by_scheduling, value))
             return [
                 self._redact_field(field if field in claims.PRESERVED_VOLUME_FIELDS else "", each)
                 for each in value
@@ -509,7 +511,9 @@ class Redactor:
         match field:
             case "type" if text in _TYPES:
                 return text
-            case "image":
+            case "action" if text in ("Restart", RESTART_ALL_ACTION):
+                return text
+            case "image" | "reference":
                 return self._redact_image(text)
             case "schedulerName":
                 return self._redact_scheduler_name(text)
@@ -589,6 +593,16 @@ class _DeviceRedactor(Redactor):
         is_version = isinstance(value, dict) and ("version" in value or "versions" in value)
         stays = is_version or gpu_shares.is_gpu_partition_attribute(name, value)
         return value if stays or name.rpartition("/")[2] in self._selected else self._redact_field("", value)
+
+
+def _is_read_by_scheduling(volume: object) -> bool:
+    return isinstance(volume, dict) and bool("image" in volume or parse_pod_volumes({"volumes": [volume]}))
+
+
+def _mount_options_in(mounts: object) -> list[dict[str, Any]]:
+    """Return the volume mounts that have `bindMountOptions`, without their other fields."""
+    found = (each for each in mounts if isinstance(each, dict)) if isinstance(mounts, list) else ()
+    return [{"bindMountOptions": options} for each in found if (options := each.get("bindMountOptions"))]
 
 
 def numerically_compared_keys(payload: ev.Payload) -> dict[str, None]:

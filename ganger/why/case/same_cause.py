@@ -15,6 +15,7 @@ _PATTERN_BY_CAUSE: Final = {
     CauseKind.CORDONS: r"node(?:\(s\) were| is) unschedulable",
     CauseKind.TAINTS: r"taint",
     CauseKind.AFFINITY: r"(?<!volume node )(?<!volume's node )affinity|selector|requested node name",
+    CauseKind.FEATURES: r"required features|declared features",
     CauseKind.PORTS: r"free ports",
     CauseKind.TOPOLOGY: r"topology|hypernode",
     CauseKind.VOLUMES: r"volume|pvc|storage",

@@ -46,6 +46,7 @@ _NEXT_STEPS: Final = {
     CauseKind.AFFINITY: "check the nodeSelector and the affinity of its Pods",
     CauseKind.VOLUMES: "check the PersistentVolumeClaims of its Pods",
     CauseKind.RESOURCE_CLAIMS: "check the ResourceClaims of its Pods",
+    CauseKind.FEATURES: "compare the needs of its Pods with status.declaredFeatures of the nodes",
     CauseKind.TAINTS: "ask your administrator what the taints of the nodes mean",
     CauseKind.CORDONS: "ask your administrator why the nodes are cordoned",
 }

@@ -52,6 +52,7 @@ STEPS: Final[Mapping[str, str]] = {
     Code.QUEUE_TOPOLOGY: "add nodes to one topology domain, or require a wider domain",
     Code.SCHEDULING_AFFINITY: "add nodes that meet its selector and its affinity, or loosen these rules",
     Code.SCHEDULING_CORDONS: "find out why the nodes are cordoned, or add nodes",
+    Code.SCHEDULING_FEATURES: "remove the setting that needs the feature, or upgrade the nodes' kubelets",
     Code.SCHEDULING_ERROR: "fix what the error reports",
     Code.SCHEDULING_GATES: "check the controller that should remove the scheduling gates",
     Code.SCHEDULING_HELD_FOR_ANOTHER: _MORE_ROOM,

@@ -9,7 +9,7 @@ import msgspec
 import pytest
 from msgspec import inspect
 
-from ganger.domain.state.snapshots.codec import FORMAT, LAYOUT_DIGEST, _EncodedStateWithGangTimes
+from ganger.domain.state.snapshots.codec import FORMAT, LAYOUT_DIGEST, _WholeEncodedState
 
 
 def _layout(part: Any, within: tuple[type, ...] = ()) -> Any:
@@ -45,7 +45,7 @@ def _digest(struct: type) -> str:
 
 
 def test_snapshot_struct_layout_matches_digest_pinned_for_its_format() -> None:
-    digest = _digest(_EncodedStateWithGangTimes)
+    digest = _digest(_WholeEncodedState)
     assert digest == LAYOUT_DIGEST, (
         f"A struct in the snapshots has changed. In codec.py, raise FORMAT to {FORMAT + 1}, and set "
         f"LAYOUT_DIGEST to {digest!r}. If a field of an array_like struct was only renamed, FORMAT can stay."

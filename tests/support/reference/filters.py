@@ -1,7 +1,7 @@
 """The filters of the default profile, one node and one pod at a time.
 
-Source: kube-scheduler 1.37, NodeUnschedulable, NodeName, TaintToleration, NodeAffinity, NodePorts and
-NodeResourcesFit. Each returns the refusal of the node, or None where the pod may run.
+Source: kube-scheduler 1.37, NodeUnschedulable, NodeName, TaintToleration, NodeAffinity, NodePorts,
+NodeResourcesFit and NodeDeclaredFeatures. Each returns the node's refusal, or None where the pod may run.
 """
 
 from dataclasses import dataclass, field
@@ -214,6 +214,21 @@ def node_resources_fit(pod: Manifest, host: Host) -> Refusal | None:
     return Refusal(
         tuple(reasons), unresolvable_verdict=any(wants[resource] > has.get(resource, 0) for resource in short)
     )
+
+
+def node_declared_features(pod: Manifest, host: Host) -> Refusal | None:
+    """The last filter of the profile, so it is not among FILTERS."""
+    spec, needed = pod["spec"], set()
+    for container in spec.get("containers", []) + spec.get("initContainers", []):
+        if "RestartAllContainers" in [rule["action"] for rule in container.get("restartPolicyRules", [])]:
+            needed.add("RestartAllContainersOnContainerExits")
+        if any(mount.get("bindMountOptions") for mount in container.get("volumeMounts", [])):
+            needed.add("VolumeBindMountOptions")
+    if spec.get("hostNetwork") and not spec.get("hostUsers", True):
+        needed.add("UserNamespacesHostNetworkSupport")
+    if needed <= set(host.node.get("status", {}).get("declaredFeatures", [])):
+        return None
+    return Refusal(("node(s) didn't match Pod's required features",), unresolvable_verdict=True)
 
 
 FILTERS = (node_unschedulable, node_name, taint_toleration, node_affinity, node_ports, node_resources_fit)

@@ -223,6 +223,7 @@ class Model:
 
     def _check_scope(self, manifest: Manifest) -> None:
         kind, spec = manifest["kind"], manifest.get("spec", {})
+        spec = {**spec, "volumes": [each for each in spec.get("volumes") or () if "image" not in each]}
         used = [name for name in OUTSIDE.get(kind, ()) if spec.get(name)]
         if used:
             raise OutOfScope(f"{kind} {manifest['metadata']['name']}: {', '.join(used)}")

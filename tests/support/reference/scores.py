@@ -168,10 +168,11 @@ def image_locality(pod: Manifest, feasible: list[Host], cluster: list[Host]) -> 
 def _image_locality(pod: Manifest, host: Host, cluster: list[Host]) -> int:
     """An image counts for more the more nodes have it, so that pods do not crowd where one happens to be."""
     containers = pod["spec"].get("containers", []) + pod["spec"].get("initContainers", [])
-    low, high = 23 * MEBIBYTE, 1000 * MEBIBYTE * len(containers)
+    names = [container.get("image", "") for container in containers]
+    names += [volume["image"]["reference"] for volume in pod["spec"].get("volumes", []) if "image" in volume]
+    low, high = 23 * MEBIBYTE, 1000 * MEBIBYTE * len(names)
     total = 0
-    for container in containers:
-        image = _full_name(container.get("image", ""))
+    for image in map(_full_name, names):
         spread = sum(image in _images(other) for other in cluster)
         total += int(float(_images(host).get(image, 0)) * (spread / len(cluster)))
     return 100 * (min(max(total, low), high) - low) // (high - low)

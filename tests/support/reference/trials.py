@@ -9,7 +9,15 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 
 from support.reference.amounts import Manifest
-from support.reference.filters import CONFLICT, OTHER_NODE, Host, Refusal, pinned_nodes, refuse
+from support.reference.filters import (
+    CONFLICT,
+    OTHER_NODE,
+    Host,
+    Refusal,
+    node_declared_features,
+    pinned_nodes,
+    refuse,
+)
 from support.reference.placed_pods import inter_pod_affinity, pod_topology_spread
 from support.reference.scores import totals
 
@@ -59,7 +67,7 @@ def with_placed(cluster: list[Host], placed: Placed) -> list[Host]:
 
 
 def refuse_among(pod: Manifest, host: Host, cluster: list[Host]) -> Refusal | None:
-    """The refusal of the first filter that has one; the last two look at the whole cluster.
+    """The refusal of the first filter that has one; two of them look at the whole cluster.
 
     Where others are nominated to the host, the pod has to pass with them there, and without them.
     """
@@ -74,7 +82,10 @@ def refuse_among(pod: Manifest, host: Host, cluster: list[Host]) -> Refusal | No
 
 def _refuse(pod: Manifest, host: Host, cluster: list[Host]) -> Refusal | None:
     return (
-        refuse(pod, host) or pod_topology_spread(pod, host, cluster) or inter_pod_affinity(pod, host, cluster)
+        refuse(pod, host)
+        or pod_topology_spread(pod, host, cluster)
+        or inter_pod_affinity(pod, host, cluster)
+        or node_declared_features(pod, host)
     )
 
 

@@ -66,13 +66,10 @@ _ALWAYS_ENABLED = {
 }
 """The plugins that cannot be disabled, with their extension points."""
 
-NO_OP_PLUGINS = ("NodeDeclaredFeatures",)
-"""The plugins for features that ganger lacks, so that enabling them has no effect."""
-
 CLAIM_PLUGIN_NAMES = tuple(plugin.name for plugin in CLAIM_PLUGINS)
 """Plugins that also extend `reserve`, `preBind` and the like. They are on there if their filter is."""
 
-_KNOWN = frozenset((*_SWITCHABLE, *_ALWAYS_ENABLED, *NO_OP_PLUGINS))
+_KNOWN = frozenset((*_SWITCHABLE, *_ALWAYS_ENABLED))
 _UNKNOWN_PLUGIN = "is no plugin of kube-scheduler 1.37's default profile, and no installed package has it"
 
 _UNSUPPORTED = "ganger does not support it"
@@ -235,7 +232,7 @@ def _enabled_plugin_faults(plugin: Plugin, point: str, path: str) -> Iterator[Fi
     name, weight = plugin.name or "", plugin.weight or 0
     if (rule := find_plugin_name_problem(name)) is not None:
         yield faults.invalid(f"{path}.name", name, rule)
-    elif name not in (*_ALWAYS_ENABLED, *NO_OP_PLUGINS, *CLAIM_PLUGIN_NAMES) and point not in (
+    elif name not in (*_ALWAYS_ENABLED, *CLAIM_PLUGIN_NAMES) and point not in (
         _MULTI_POINT,
         *_extension_points(name),
     ):

@@ -27,7 +27,6 @@ from ganger.interpreting.admission.api_types.kube_scheduler import (
 from ganger.interpreting.admission.api_types.structs import Struct, fields_of, unknown_field_paths
 from ganger.interpreting.admission.configuration.plugins import (
     CLAIM_PLUGIN_NAMES,
-    NO_OP_PLUGINS,
     PLUGIN_ARGS_READERS,
     Fields,
     find_plugin_name_problem,
@@ -155,7 +154,7 @@ class _ConfigParser:
         if (rule := find_plugin_name_problem(name)) is not None:
             self.found.append(faults.invalid(f"{path}.name", name, rule))
             return {}
-        if name in (*NO_OP_PLUGINS, *CLAIM_PLUGIN_NAMES, "DefaultPreemption"):
+        if name in (*CLAIM_PLUGIN_NAMES, "DefaultPreemption", "NodeDeclaredFeatures"):
             if args:
                 self.notes.append(f"arguments of {name} have no effect in ganger")
             return {}

@@ -17,6 +17,8 @@ class CauseKind(enum.StrEnum):
     TAINTS = "taints"
     AFFINITY = "affinity"
     """Labels of nodes, or rules about other Pods."""
+    FEATURES = "features"
+    """The features that nodes declare."""
     PORTS = "ports"
     TOPOLOGY = "topology"
     """A topology constraint of a group, or topology spread constraints."""

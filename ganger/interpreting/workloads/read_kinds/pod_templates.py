@@ -33,7 +33,7 @@ SECURITY_CONTEXT: Final = fields(
 """Of a Pod or a container: what Pod Security reads."""
 
 FOR_CREATION: Final = fields(
-    "hostIPC hostPID hostUsers",
+    "hostIPC hostPID",
     "serviceAccount serviceAccountName",
     os=fields("name"),
     securityContext=SECURITY_CONTEXT,
@@ -49,6 +49,7 @@ def template_fields(annotations: tuple[str, ...]) -> Fields:
     invalid template is stored too.
     """
     container = {**fields_of_struct(TrimmedContainer), "securityContext": SECURITY_CONTEXT}
+    del container["volumeMounts"]  # by default, an API server drops the bindMountOptions of a new job
     spec = {
         **fields_of_struct(TrimmedPodSpec),
         **FOR_CREATION,

@@ -144,6 +144,22 @@ class TrimmedPort(Trimmed):
     protocol: str | None = None
 
 
+class TrimmedExitCodes(Trimmed):
+    operator: str | None = None
+    values: list[int] | None = None
+
+
+class TrimmedRestartRule(Trimmed):
+    action: str | None = None
+    exit_codes: TrimmedExitCodes | None = None
+
+
+class TrimmedMount(Trimmed):
+    """A volume mount. It is stored only if it has options, for which the node needs a feature."""
+
+    bind_mount_options: list[str] | None = None
+
+
 class TrimmedContainer(Trimmed):
     """A container spec without its command, arguments and environment."""
 
@@ -152,6 +168,12 @@ class TrimmedContainer(Trimmed):
     ports: list[TrimmedPort] | None = None
     resources: TrimmedResources | None = None
     restart_policy: str | None = None
+    restart_policy_rules: list[TrimmedRestartRule] | None = None
+    volume_mounts: list[TrimmedMount] | None = None
+
+    def __post_init__(self) -> None:
+        if self.volume_mounts is not None:
+            self.volume_mounts = [each for each in self.volume_mounts if each.bind_mount_options] or None
 
 
 class TrimmedClaimSource(Trimmed):
@@ -192,12 +214,17 @@ class TrimmedDisk(Trimmed):
     volume_id: str | None = msgspec.field(default=None, name="volumeID")
 
 
+class TrimmedImageSource(Trimmed):
+    reference: str | None = None
+
+
 class TrimmedVolume(Trimmed):
-    """A Pod's volume. Its source is stored only if it is a PVC, an ephemeral volume or an inline disk."""
+    """A Pod's volume. Its source is stored only if it is a PVC, an ephemeral volume, a disk or an image."""
 
     aws_elastic_block_store: TrimmedDisk | None = None
     ephemeral: TrimmedEphemeral | None = None
     gce_persistent_disk: TrimmedDisk | None = None
+    image: TrimmedImageSource | None = None
     iscsi: TrimmedDisk | None = None
     name: str | None = None
     persistent_volume_claim: TrimmedClaimSource | None = None
@@ -220,6 +247,7 @@ class TrimmedPodSpec(Trimmed):
     affinity: dict[str, Any] | None = None
     containers: list[TrimmedContainer] | None = None
     host_network: bool | None = None
+    host_users: bool | None = None
     init_containers: list[TrimmedContainer] | None = None
     node_name: str | None = None
     node_selector: dict[str, str] | None = None
@@ -310,6 +338,7 @@ class TrimmedNodeStatus(Trimmed):
     allocatable: dict[str, Quantity] | None = None
     capacity: dict[str, Quantity] | None = None
     conditions: list[TrimmedCondition] | None = None
+    declared_features: list[str] | None = None
     images: list[TrimmedImage] | None = None
 
 

@@ -57,6 +57,8 @@ class PodsDoNotFitCheck(Check):
       sets it for a node's condition, or it has a word such as `unhealthy`, `xid` or `maintenance`. Any other
       taint may dedicate the nodes, so ganger proposes a toleration, and not its removal.
     - `scheduling.affinity`: A node selector, a node affinity or a rule about other Pods excludes the nodes.
+    - `scheduling.features`: The nodes with enough free capacity do not list a feature that the Pods need in
+      `status.declaredFeatures`. A restart rule with the action `RestartAllContainers` needs one, for example.
     - `scheduling.ports`: A host port is taken on the nodes with enough free capacity.
     - `scheduling.topology`: No single topology domain has enough free capacity for the group, or a spread
       constraint cannot be met.

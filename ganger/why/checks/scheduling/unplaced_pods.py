@@ -33,6 +33,7 @@ _COUNTED_CAUSES: Final = frozenset(
         CauseKind.CORDONS,
         CauseKind.TAINTS,
         CauseKind.AFFINITY,
+        CauseKind.FEATURES,
         CauseKind.TOPOLOGY,
         CauseKind.VOLUMES,
         CauseKind.PORTS,

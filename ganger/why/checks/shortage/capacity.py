@@ -14,6 +14,7 @@ from ganger.domain.kube.resources import PODS
 from ganger.domain.nodes.node_columns import AmountArray, Mask, NodeColumns, amount_array
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.plugins.node_affinity import NodeAffinityPlugin
+from ganger.domain.nodes.plugins.node_declared_features import NodeDeclaredFeatures
 from ganger.domain.nodes.plugins.plugin import NodeTrait
 from ganger.domain.nodes.plugins.registry import NODE_FILTERS
 from ganger.domain.nodes.pods_that_fit import count_pods_that_fit_per_node
@@ -34,6 +35,7 @@ class NodeAccess(NamedTuple):
     selected: Mask
     allowed: Mask
     closed_by: dict[NodeTrait, Mask]
+    lacks_features: Mask
 
 
 class NodeCapacity:
@@ -211,4 +213,4 @@ def _node_access(columns: NodeColumns, shape: PodShape, disabled: tuple[str, ...
         if trait not in closed_by:
             closed_by[trait] = no_nodes.copy()
         closed_by[trait][row] = True
-    return NodeAccess(selected, allowed, closed_by)
+    return NodeAccess(selected, allowed, closed_by, refused.get(NodeDeclaredFeatures.name, no_nodes))

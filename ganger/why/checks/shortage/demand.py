@@ -171,6 +171,7 @@ def _by_counted_shape(state: State, pods: Iterable[Pod], *, merges_kinds: bool) 
             tolerations=shape.tolerations,
             node_selector=shape.node_selector,
             required=shape.required,
+            features=shape.features,
         )
         key = kind_of(counted) if merges_kinds else counted
         groups.setdefault(key, {}).setdefault(counted, []).extend(equal)

@@ -89,13 +89,15 @@ class RowMaker:
         If there is none, it is what leaves them no node of their size, or else the scarcest `resource`.
         """
         cordoned = self._closed & self._access.closed_by.get(CORDONED, False)
-        closed = {Obstacle.CORDONS: cordoned, Obstacle.TAINTS: self._closed & ~cordoned}
+        featureless = self._closed & self._access.lacks_features
+        tainted = self._closed & ~cordoned & ~featureless
+        closed = {Obstacle.CORDONS: cordoned, Obstacle.TAINTS: tainted, Obstacle.FEATURES: featureless}
         lacking = self._need.number - self._need.room(self._capacity, self._horizon, self._nodes)
         for obstacle, nodes in closed.items():
             if nodes.any() and self._room_if_allowed(nodes) >= lacking:
                 return obstacle
         if not self._usable.any() and (self._closed & self._is_large_enough).any():
-            return Obstacle.CORDONS if cordoned.any() else Obstacle.TAINTS
+            return next(obstacle for obstacle, nodes in closed.items() if nodes.any())
         if self._need.disk_user is not None:
             return Obstacle.VOLUMES
         selected, large = self._access.selected, self._is_large_enough
