@@ -42,6 +42,8 @@ RULES = 12
     Under both policies, the attempt that gives a preempted group its minimum ends its DisruptionTarget.
 12: if a group has no `preemptionPolicy`, its Pods decide whether it preempts, and must agree with each other.
     A node must declare the features that a Pod needs. Image volumes count for ImageLocality.
+    In a real cluster, a gang may preempt although it uses a claim of its PodGroup. A Pod whose claims ganger
+    cannot write on a node is not placed there.
 """
 
 SCHEDULER = f"ganger {VERSION}, rules {RULES}"

@@ -201,8 +201,13 @@ def preemption_paused_text(until: str) -> str:
     return f"paused until {until}, since the capacity that earlier victims freed was lost."
 
 
+def unread_claims_text(resource: str) -> str:
+    """Return ganger's own text for a Pod whose claims depend on a `resource` that it has not read."""
+    return f"ganger cannot evaluate the claims of this Pod: it has not read all {resource}"
+
+
 def futile_preemption_text(refusal: str) -> str:
-    """Return ganger's own text for a preemption that is skipped since the binding would fail."""
+    """Return the text of rules 4 to 11 for a preemption that is skipped since the binding would fail."""
     return f"not attempted, since the binding would fail: {refusal}."
 
 

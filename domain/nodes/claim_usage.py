@@ -6,7 +6,7 @@ That is how the result of a trial in one topology domain is taken over.
 """
 
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 import numpy as np
 
@@ -16,6 +16,7 @@ from ganger.domain.nodes.plugins.claims.claim_cycle import (
     Claimant,
     ClaimCycle,
     NodeResult,
+    PluginText,
     PodRefused,
     ReserveResult,
 )
@@ -24,13 +25,6 @@ from ganger.domain.nodes.verdict import FilterVerdict
 _UNKNOWN: Final = -1
 _MAX_CACHED_DEMANDS: Final = 64
 """The number of demands whose answers are cached for each plugin."""
-
-
-class PluginText(NamedTuple):
-    """A plugin's rejection or error message that applies to a Pod on all nodes."""
-
-    plugin: str
-    text: str
 
 
 class NodeFilterResults:
@@ -214,6 +208,8 @@ class ClaimUsage:
         )
 
     def _demands_by_plugin(self, pod: str) -> dict[str, Hashable] | PluginText:
+        if (unsupported := self.claimant(pod).refusal) is not None:
+            return unsupported
         demands = {}
         for plugin, cycle in self._cycles.items():
             try:

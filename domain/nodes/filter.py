@@ -8,10 +8,11 @@ import numpy as np
 
 from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.nodes.claim_usage import ClaimUsage, PluginText
+from ganger.domain.nodes.claim_usage import ClaimUsage
 from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.nodes.plugins.claims.claim_cycle import PluginText
 from ganger.domain.nodes.plugins.registry import FILTER_NAMES, TOPOLOGY_FILTERS, USAGE_FILTERS
 from ganger.domain.nodes.topology_counts import TopologyCounts, relevant_topology_counts
 from ganger.domain.nodes.verdict import FilterVerdict

@@ -53,13 +53,11 @@ from ganger.domain.scheduling.reprieve import (
 )
 from ganger.domain.scheduling.victims import (
     DisruptionUnit,
-    UnitKind,
     budget_allowances,
     count_budget_violations,
     never_preempts,
     priority_as_victim,
 )
-from ganger.domain.state.claims.unsupported import unsupported_allocation_message, unsupported_claim_message
 from ganger.domain.state.state import State
 
 
@@ -99,32 +97,7 @@ def preempt_for_group(
     victims = _pods_of(chosen.victims)
     text = texts.group_preempts_text(len(victims))
     found = PreemptionResult(text, PreemptionAnswer.VICTIMS, victims=victims, nominations=chosen.nominations)
-    return _veto_useless_preemption(policy, entity, members, found, now)
-
-
-def _veto_useless_preemption(
-    policy: Policy, entity: Entity, members: Sequence[Member], result: PreemptionResult, now: int
-) -> PreemptionResult:
-    """Return `result`, unless ganger could not bind `members` afterwards, or the policy pauses evictions."""
-    state, pods = policy.state, [pod for pod, _ in members]
-    # In a real cluster, ganger cannot bind every kind of claim. So the claims are tried without the victims,
-    # before any Pod is evicted for them.
-    if state.schedules and state.has_claims(pods):
-        usage = policy.node_usage_for(entity, pods, now)
-        victims = DisruptionUnit(UnitKind.POD, 0, result.victims)
-        remove_victims_from_usage(state, usage, [victims], rules=inter_pod_rules_apply(state, pods))
-        nodes = result.nominations or {}
-        nominated = [
-            (pod, shape, usage.columns.row[nodes[pod.key]]) for pod, shape in members if pod.key in nodes
-        ]
-        for _, shape, row in nominated:
-            if fits_on_node(usage, shape, row):
-                usage.assume(row, shape)
-        refusals = (unsupported_claim_message(state, pod) for pod, _, _ in nominated)
-        chosen = () if usage.claims is None else usage.claims.reservation_events()
-        if refusal := next(filter(None, refusals), None) or unsupported_allocation_message(chosen):
-            return PreemptionResult(texts.futile_preemption_text(refusal))
-    return policy.apply_preemption_pause(entity, result, now)
+    return policy.apply_preemption_pause(entity, found, now)
 
 
 def choose_victims_by_reprieve(state: State, group: ClearedGroup) -> VictimChoice:
@@ -166,7 +139,7 @@ def preempt_for_pod(policy: Policy, entity: Entity, diagnosis: Diagnosis, now: i
     found = PreemptionResult(
         text, PreemptionAnswer.VICTIMS, victims=victims, nominations={pod.key: best.node}
     )
-    return _veto_useless_preemption(policy, entity, pods_with_shapes(policy.state, [pod]), found, now)
+    return policy.apply_preemption_pause(entity, found, now)
 
 
 def preemption_candidates_for_pod(

@@ -2,7 +2,7 @@
 
 A dump does not say what it leaves out. So an object that the State lacks may well exist. Then the cycle
 leaves out the volumes or the devices of the Pod. A refusal is still true, but a fit proves nothing.
-Only the list of an API server is known to be complete.
+Only the list of an API server is known to be complete. A Pod that ganger itself would bind is rejected.
 """
 
 from collections.abc import Iterator
@@ -17,7 +17,8 @@ from ganger.domain.kube.kinds import (
     STORAGE_CLASS,
     Kind,
 )
-from ganger.domain.nodes.plugins.claims.claim_cycle import Claimant
+from ganger.domain.kube.messages import unread_claims_text
+from ganger.domain.nodes.plugins.claims.claim_cycle import Claimant, PluginText
 from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.volumes.facts import VolumeClaimFacts
@@ -31,11 +32,23 @@ def claims_that_can_be_evaluated(state: State, pod: Pod) -> Claimant:
     claimant = state.claimant_of(pod)
     if state.observed is None or (pod.node is not None and pod.assumed is None):
         return claimant
+    if pod.spec.scheduler in state.schedules:
+        claimant = claimant._replace(needs_api_writes=True, refusal=_unread_kind_refusal(state, pod))
     if any(unread_volume_kinds(state, pod)):
         claimant = claimant._replace(volumes=None)
     if any(unread_device_kinds(state, pod)):
         claimant = claimant._replace(entries=(), generated=(), extended=(), group=None)
     return claimant
+
+
+def _unread_kind_refusal(state: State, pod: Pod) -> PluginText | None:
+    """Return the refusal of a Pod whose volumes or devices ganger cannot choose from what it has read."""
+    if kind := next(unread_volume_kinds(state, pod), None):
+        return PluginText("VolumeBinding", unread_claims_text(kind.resource))
+    kind = next(unread_device_kinds(state, pod), None)
+    if kind is None and pod.spec.entries and not _is_listed(state, RESOURCE_CLAIM):
+        kind = RESOURCE_CLAIM  # the claims of any namespace can have taken a device
+    return None if kind is None else PluginText("DynamicResources", unread_claims_text(kind.resource))
 
 
 def unread_volume_kinds(state: State, pod: Pod) -> Iterator[Kind]:

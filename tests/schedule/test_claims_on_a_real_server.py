@@ -339,7 +339,7 @@ def _serving_a_resource(device_class):
         (kinds.DEVICE_CLASS, _serving_a_resource, {"gpu": 1}, "extended resources from a DeviceClass"),
     ],
 )
-def test_unsupported_dra_feature_fails_binding_before_any_claim_write(bench, kind, change, spec, reason):
+def test_unsupported_dra_feature_is_rejected_before_a_node_is_chosen(bench, kind, change, spec, reason):
     """A server of 1.34 drops both fields, so the scheduler is only told of them."""
     bench.gpu()
     bench.local_volume()
@@ -349,9 +349,9 @@ def test_unsupported_dra_feature_fails_binding_before_any_claim_write(bench, kin
     bench.observe()
     bench.commit(seen=[Observation("MODIFIED", kind.group, kind.name, change(bench.get(kind, bench.name)))])
     bench.commit(decide(bench.state, bench.clock.now()).payloads)
-    wait_until(lambda: bench.turn() or (bench.failures() and bench.has_no_choice()), "the gang has failed")
-    assert reason in bench.failures()[0]
-    assert [each.path for each in bench.sent if each.method != "GET" and "/pods/" not in each.path] == []
+    bench.turn()
+    assert reason in bench.state.pods[f"{bench.name}/g0"].condition.message
+    assert (bench.state.assumed, bench.sent) == ({}, [])
     assert {key: each.allocation for key, each in bench.state.devices.claims.items()} == {
         f"{bench.name}/gpu": None
     }

@@ -281,10 +281,9 @@ def _nodes_with_unsuitable_gpus(state: State, usage: NodeUsage, pods: Iterable[P
     objects = copy(state.devices)
     objects.usage = DeviceUsage()
     cycle = DeviceCycle(objects)
+    claimants = [claims_that_can_be_evaluated(state, pod) for pod in claiming]
     try:
-        demands = dict.fromkeys(
-            cycle.pre_filter(claims_that_can_be_evaluated(state, pod)) for pod in claiming
-        )
+        demands = dict.fromkeys(cycle.pre_filter(each) for each in claimants if each.refusal is None)
     except PodRefused:
         return wrong
     for demand in demands:

@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable
 
 from ganger.domain import events as ev
-from ganger.domain.kube.messages import futile_preemption_text, preemption_paused_text
+from ganger.domain.kube.messages import futile_preemption_text, preemption_paused_text, unread_claims_text
 from ganger.domain.kube.times import rfc3339
 
 
@@ -43,8 +43,10 @@ def _describe_preemption_pause(until: str) -> str:
     return f"has lost the capacity that its victims freed; its preemption is paused until {until}"
 
 
-def parse_binding_refusal(message: str) -> str | None:
-    """Extract the cause from a message that skips preemption because the binding would fail; else None."""
+def parse_claim_refusal(message: str) -> str | None:
+    """Extract why `ganger schedule` can write a Pod's claims on no node from its message; else None."""
+    if unread := re.search(rf"{re.escape(unread_claims_text(''))}[a-z0-9.-]*[a-z0-9]", message):
+        return unread[0]
     return _extract_placeholder_value(message, futile_preemption_text)
 
 

@@ -133,7 +133,7 @@ TITLES: Final = {
     "scheduling.taints": "Pods do not tolerate a taint",
     "scheduling.topology": "Topology constraint cannot be met",
     "scheduling.volumes": "Volume is not available",
-    "scheduling.wouldNotBind": "Pods could not be bound after preemption",
+    "scheduling.wouldNotBind": "Claims that ganger schedule cannot serve",
     "binding.binderFailed": "KAI's binder reported an error",
     "binding.failed": "Binding failed",
     "binding.provisioningFailed": "Volume cannot be provisioned",

@@ -2,8 +2,10 @@
 
 The State shows what is left to do. An object that an assumed Pod needs is changed on the API server to match
 the State. A choice that no assumed Pod needs is undone on the API server first, and only then withdrawn from
-the State. Each object has one sequence of writes at a time. A PersistentVolume that is already reserved on
-the API server stays reserved, as under kube-scheduler.
+the State. Each object has one sequence of writes at a time.
+
+As under kube-scheduler, a PersistentVolume that is already reserved on the API server stays reserved. So does
+the ResourceClaim of a PodGroup, until an attempt rejects that group while no member has a node.
 """
 
 import logging
@@ -17,7 +19,13 @@ import msgspec
 from ganger.domain import events as ev
 from ganger.domain.devices.allocations import DeviceId
 from ganger.domain.devices.resource_claims import parse_resource_claim
-from ganger.domain.kube.kinds import PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, POD, RESOURCE_CLAIM
+from ganger.domain.kube.kinds import (
+    PERSISTENT_VOLUME,
+    PERSISTENT_VOLUME_CLAIM,
+    POD,
+    POD_GROUP,
+    RESOURCE_CLAIM,
+)
 from ganger.domain.kube.times import SECOND
 from ganger.domain.objects import Pod, PodStage, StoredObject
 from ganger.domain.state.pre_bind import BIND_TIMEOUT_US, assumed_pods, find_binding_blocker
@@ -33,6 +41,7 @@ from ganger.schedule.claims.readiness import (
     Readiness,
     Target,
     claims_and_volumes_of_pod,
+    consumer_uids_of,
     doubly_allocated_devices,
     is_synthetic_claim,
     unwritable_claims_reason,
@@ -55,6 +64,8 @@ class _WriteSequence:
     body: bytes
     """The object in the State when the writes began."""
     steps: claim_writes.WriteSteps
+    deallocates: bool = False
+    """Whether a decision has asked for this undo."""
     answer: Future[ServerAnswer] | None = None
     ended: int | None = None
     failure: claim_writes.WriteFailed | None = None
@@ -193,8 +204,10 @@ class ClaimActuator:
         if is_synthetic_claim(state.devices.claims[stored.key], stored.uid):
             return True
         sequence = self._find_finished_writes_for_pod(target, pod)
+        if sequence is None or sequence.failure is not None:
+            return False
         seen = parse_resource_claim(stored.key, _observed_manifest(stored)).reserved_for
-        return sequence is not None and sequence.failure is None and any(each.uid == pod.uid for each in seen)
+        return not consumer_uids_of(state, pod).isdisjoint(each.uid for each in seen)
 
     def _is_writing_or_in_backoff(self, target: Target, now: int) -> bool:
         if (sequence := self._sequences.get(target)) is None:
@@ -223,8 +236,11 @@ class ClaimActuator:
             if is_synthetic_claim(state.devices.claims[stored.key], stored.uid):
                 yield ev.ResourceClaimDeleted(key=stored.key, uid=stored.uid)
                 return
-            consumers = _stale_claim_consumer_uids(state, stored)
             is_taking_back = last is not None and not last.serves
+            deallocate |= last is not None and last.deallocates and last.should_retry
+            consumers = _stale_claim_consumer_uids(state, stored)
+            if deallocate:
+                consumers |= _unplaced_group_uids(state, stored.key)
             if consumers or deallocate or (last and is_taking_back and last.should_retry):
                 if (
                     last is None
@@ -234,7 +250,8 @@ class ClaimActuator:
                     if last and is_taking_back and last.failure and not last.should_retry:
                         _log.warning("devices were not given back: %s", last.failure)
                     steps = claim_writes.unreserve_claim(stored.key, stored.uid, consumers)
-                    self._start_writes(turn_context, target, _WriteSequence(frozenset(), stored.body, steps))
+                    sequence = _WriteSequence(frozenset(), stored.body, steps, deallocates=deallocate)
+                    self._start_writes(turn_context, target, sequence)
                     return
                 if not stored.observed:
                     return  # the watch will show it
@@ -287,7 +304,8 @@ def _allocation_write_steps(
     state: State, kind: str, stored: StoredObject, pods: Sequence[Pod]
 ) -> claim_writes.WriteSteps | None:
     if kind == RESOURCE_CLAIM.name:
-        claim, uids = state.devices.claims[stored.key], {pod.uid for pod in pods}
+        claim = state.devices.claims[stored.key]
+        uids = {uid for pod in pods for uid in consumer_uids_of(state, pod)}
         if not (users := [each for each in claim.reserved_for if each.uid in uids]):
             return None
         is_new = parse_resource_claim(stored.key, _observed_manifest(stored)).allocation is None
@@ -319,3 +337,13 @@ def _stale_claim_consumer_uids(state: State, stored: StoredObject) -> set[str]:
         elif state.stage_of(pod) is PodStage.PENDING:
             uids.add(each.uid)
     return uids
+
+
+def _unplaced_group_uids(state: State, claim: str) -> set[str]:
+    """The uids of a claim's consumers that are PodGroups of which no member has a node."""
+    namespace = claim.partition("/")[0]
+    return {
+        each.uid
+        for each in state.devices.claims[claim].reserved_for
+        if each.resource == POD_GROUP.plural and not state.members_of(f"{namespace}/{each.name}").bound
+    }

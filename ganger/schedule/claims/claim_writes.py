@@ -71,7 +71,7 @@ def annotate_selected_node(key: str, uid: str, node: str) -> WriteSteps:
 def reserve_claim(
     wanted: ResourceClaimFacts, uid: str, users: Sequence[ClaimConsumer], *, is_new: bool
 ) -> WriteSteps:
-    """Reserve a ResourceClaim for Pods. If `is_new`, also add the finalizer and write the allocation."""
+    """Reserve a ResourceClaim for Pods or PodGroups. If `is_new`, also write finalizer and allocation."""
     assert wanted.allocation is not None
     claim = yield from _get_object(RESOURCE_CLAIM, wanted.key, uid)
     status = claim.get("status") or {}
@@ -109,7 +109,7 @@ def _invalidate_sent_releases(claim: Json) -> _Exchange:
 
 
 def unreserve_claim(key: str, uid: str, users: Collection[str]) -> WriteSteps:
-    """End the reservations of the Pods with the uids `users`, and free the devices if no consumer is left.
+    """End the reservations of the consumers with the uids `users`, and free the devices if none is left.
 
     The removal of the finalizer changes the resourceVersion, so an allocation that is still in flight fails.
     """

@@ -7,15 +7,20 @@ from dataclasses import dataclass
 from ganger.domain.devices.allocations import DeviceId
 from ganger.domain.devices.resource_claims import ResourceClaimFacts
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, RESOURCE_CLAIM
-from ganger.domain.nodes.plugins.claims.claim_cycle import Claimant
-from ganger.domain.nodes.plugins.claims.dynamic_resources import UsedClaim, resource_claims_of_pod
+from ganger.domain.nodes.plugins.claims.claim_cycle import Claimant, PodRefused
+from ganger.domain.nodes.plugins.claims.dynamic_resources import (
+    BINDING_CONDITIONS_UNSUPPORTED,
+    EXTENDED_UNSUPPORTED,
+    UsedClaim,
+    resource_claims_of_pod,
+)
 from ganger.domain.nodes.plugins.claims.extended_resources import (
     existing_extended_claims,
     extended_claim_manifest,
 )
 from ganger.domain.objects import Pod
-from ganger.domain.state.claims.unsupported import NO_EXTENDED_RESOURCES, unsupported_claim_message
 from ganger.domain.state.state import State
+from ganger.domain.state.unread_claims import claims_that_can_be_evaluated
 
 
 @dataclass(frozen=True)
@@ -73,31 +78,36 @@ def doubly_allocated_devices(state: State) -> set[DeviceId]:
     return {device for device, count in holders.items() if count > 1}
 
 
-def unwritable_claims_reason(state: State, pod: Pod, contested: set[DeviceId]) -> str | None:
+def consumer_uids_of(state: State, pod: Pod) -> set[str]:
+    """The uids under which a claim can be reserved for `pod`: its own, and that of a PodGroup with claims."""
     claimant = state.claimant_of(pod)
-    if claimant.extended and any(
-        each.reserved_for for each in existing_extended_claims(claimant, state.devices.claims)
-    ):
-        return NO_EXTENDED_RESOURCES
-    if reason := unsupported_claim_message(state, pod):
-        return reason
-    return next(
-        filter(
-            None,
-            (
-                _unusable_claim_reason(each, contested)
-                for each in resource_claims_of_pod(claimant, state.devices.claims)
-            ),
-        ),
-        None,
-    )
+    return {each.uid for each in (claimant, claimant.group) if each is not None}
+
+
+def unwritable_claims_reason(state: State, pod: Pod, contested: set[DeviceId]) -> str | None:
+    """Return why the claims of an assumed Pod cannot be written; None if they can.
+
+    The cycle rejects what ganger does not support. But an earlier release may have assumed this Pod.
+    """
+    claimant = claims_that_can_be_evaluated(state, pod)
+    if claimant.refusal is not None:
+        return claimant.refusal.text
+    if any(each.reserved_for for each in existing_extended_claims(claimant, state.devices.claims)):
+        return EXTENDED_UNSUPPORTED
+    try:
+        claims = resource_claims_of_pod(claimant, state.devices.claims)
+    except PodRefused as refusal:
+        return str(refusal)
+    return next(filter(None, (_unusable_claim_reason(each, contested) for each in claims)), None)
 
 
 def _unusable_claim_reason(used: UsedClaim, contested: set[DeviceId]) -> str | None:
     named = f"ResourceClaim {used.facts.key}"
     if not used.is_reserved_for_user:
-        return f"{named} is not reserved for this Pod"
+        return f"{named} is not reserved for this {used.kind.name}"
     for each in used.facts.devices:
+        if each.binding_conditions:
+            return BINDING_CONDITIONS_UNSUPPORTED
         if each.device_id in contested and not each.admin_access:
             return f"{named}: another claim has got the device {each.device_id} meanwhile"
     return None

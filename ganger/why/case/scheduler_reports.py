@@ -20,7 +20,7 @@ from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import unread_device_kinds
 from ganger.interpreting.describing.figures.causes import CauseKind, Gate
 from ganger.interpreting.describing.setbacks import (
-    parse_binding_refusal,
+    parse_claim_refusal,
     parse_pause_end_from_event,
     parse_preemption_pause_end,
 )
@@ -100,7 +100,7 @@ class SchedulerReports:
     @property
     def withholds_preemption(self) -> bool:
         """Whether `ganger schedule` will not preempt for the job: it is paused, or a binding failed."""
-        cannot_bind = self.mentions_refused_binding or any(map(parse_binding_refusal, self.messages))
+        cannot_bind = self.mentions_refused_binding or any(map(parse_claim_refusal, self.messages))
         return cannot_bind or self.preemption_paused_until is not None
 
     @property

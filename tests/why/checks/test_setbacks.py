@@ -223,7 +223,7 @@ def test_paused_preemption_finding_gives_end_time_of_pause(staged):
     assert not any(each.evicts for each in told.would_help)
 
 
-def test_futile_preemption_for_dra_pod_is_reported_as_would_not_bind(staged):
+def test_nothing_is_preempted_for_an_extended_resource_of_a_device_class(staged):
     world = staged(0).world
     for manifest in (
         node("n1", cpu="1"),
@@ -236,8 +236,9 @@ def test_futile_preemption_for_dra_pod_is_reported_as_would_not_bind(staged):
     world.server.put(pod("high", cpu="1", gpu=1, priority=10, schedulerName="ganger"))
     world.settle()
     told = assert_short(why(world.cluster, kind_named("Pod"), "default/high", budget=SearchBudget(200)))
-    assert next(iter(texts(told))) == "wouldNotBind"
-    assert "ganger" in told.findings[0].clauses[0]
+    assert not world.state.evicted
+    assert [each.code for each in told.findings if not each.repeats] == ["scheduling.resourceOfDeviceClass"]
+    assert "ganger schedule rejects" in told.findings[0].text
     assert (told.outlook, proved(told)) == ("stuck", set())
     assert untested(told)
 

@@ -45,11 +45,21 @@ class ExtendedClaim(NamedTuple):
     requests: tuple[str, ...]
 
 
+class PluginText(NamedTuple):
+    """A plugin's rejection or error message that applies to a Pod on all nodes."""
+
+    plugin: str
+    text: str
+
+
 class Claimant(NamedTuple):
     """A Pod or a PodGroup, with its volume and device claims.
 
     `group` is the Pod's PodGroup, set only if the group has claims. `extended` has the requests for extended
     resources that a DeviceClass serves.
+
+    With `needs_api_writes`, ganger has to write the Pod's claims to a real cluster, where it supports less.
+    `refusal` says why it cannot do that on any node.
     """
 
     key: str
@@ -59,6 +69,8 @@ class Claimant(NamedTuple):
     generated: ClaimStatuses = ()
     extended: tuple[ContainerRequest, ...] = ()
     group: Claimant | None = None
+    needs_api_writes: bool = False
+    refusal: PluginText | None = None
 
     def claim_names_by_entry(self) -> dict[str, str | None]:
         """Map each `spec.resourceClaims` entry to its ResourceClaim's name, or None if it needs none.

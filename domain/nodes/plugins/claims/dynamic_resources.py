@@ -53,6 +53,10 @@ CANNOT_ALLOCATE = "cannot allocate all claims"
 NOT_AVAILABLE = "resourceclaim not available on the node"
 INVALID_POOLS = "invalid resource pools were encountered"
 
+BINDING_CONDITIONS_UNSUPPORTED = "ganger does not allocate devices with binding conditions"
+EXTENDED_UNSUPPORTED = "ganger does not allocate extended resources from a DeviceClass"
+"""The two reasons that only ganger gives, and only in a real cluster."""
+
 MAX_CONSUMERS = 256
 MAX_ALTERNATIVES = 8
 MAX_STEPS_OF_CYCLE = 2_000_000
@@ -111,13 +115,14 @@ class DeviceDemand(NamedTuple):
     unallocated: _Specs
     allocated: tuple[ResourceClaimFacts, ...]
     extended: tuple[ContainerRequest, ...]
+    needs_api_writes: bool = False
 
 
 @dataclass
 class _SearchCache:
     """Cached device search results for equivalent nodes, shared by all copies of a scheduling cycle."""
 
-    answers: dict[_Specs, tuple[AttributeNames, dict[Hashable, NodeResult]]] = field(default_factory=dict)
+    answers: dict[Hashable, tuple[AttributeNames, dict[Hashable, NodeResult]]] = field(default_factory=dict)
     steps: int = 0
 
 
@@ -157,7 +162,7 @@ class DeviceCycle(ClaimCycle[DeviceDemand]):
                 allocated.append(replace(claim, key="", reserved_for=(), owner=None))
         if not unallocated and not allocated and not pod.extended:
             return None
-        return DeviceDemand(tuple(unallocated), tuple(allocated), pod.extended)
+        return DeviceDemand(tuple(unallocated), tuple(allocated), pod.extended, pod.needs_api_writes)
 
     def _check_classes_exist(self, spec: ClaimedDevices) -> None:
         for request in (one for alternatives in spec.requests for one in alternatives):
@@ -169,32 +174,37 @@ class DeviceCycle(ClaimCycle[DeviceDemand]):
     def filter(self, demand: DeviceDemand, node: NodeFacts) -> NodeResult:
         specs = demand.unallocated
         if demand.extended and (extended := devices_to_claim(demand.extended, node, self._objects)):
+            if demand.needs_api_writes:
+                return NodeResult((EXTENDED_UNSUPPORTED,))
             specs += (extended,)
-        answer = self._search_devices_cached(specs, node) if specs else FITS
+        answer = self._search_devices_cached(specs, node, demand.needs_api_writes) if specs else FITS
         if answer.reasons or answer.error or not demand.allocated:
             return answer
         if not all(claim.is_available_on(node) for claim in demand.allocated):
             return NodeResult((NOT_AVAILABLE,))
+        devices = (one for claim in demand.allocated for one in claim.devices)
+        if demand.needs_api_writes and any(one.binding_conditions for one in devices):
+            return NodeResult((BINDING_CONDITIONS_UNSUPPORTED,))
         scores = (
             _first_available_score(claim.spec, {one.request for one in claim.devices})
             for claim in demand.allocated
         )
         return NodeResult(score=answer.score + sum(scores))
 
-    def _search_devices_cached(self, specs: _Specs, node: NodeFacts) -> NodeResult:
+    def _search_devices_cached(self, specs: _Specs, node: NodeFacts, needs_api_writes: bool) -> NodeResult:
         """Search a node for devices that satisfy the claims, reusing the result of an equivalent node.
 
         So a cached error may name another node; `describe_filter_error` corrects that.
         """
-        if specs not in self._searches.answers:
-            self._searches.answers[specs] = attributes_read_by(specs, self._objects), {}
-        read, answers = self._searches.answers[specs]
+        if (search := (specs, needs_api_writes)) not in self._searches.answers:
+            self._searches.answers[search] = attributes_read_by(specs, self._objects), {}
+        read, answers = self._searches.answers[search]
         key = node_equivalence_key(node, read, self._objects, self._usage)
         if key not in answers:
-            answers[key] = self._search_devices(specs, node)
+            answers[key] = self._search_devices(specs, node, needs_api_writes)
         return answers[key]
 
-    def _search_devices(self, specs: _Specs, node: NodeFacts) -> NodeResult:
+    def _search_devices(self, specs: _Specs, node: NodeFacts, needs_api_writes: bool) -> NodeResult:
         if self._searches.steps > MAX_STEPS_OF_CYCLE:
             return NodeResult(error=TIMED_OUT)
         claims = [ResourceClaimFacts(key=str(number), spec=spec) for number, spec in enumerate(specs)]
@@ -207,6 +217,8 @@ class DeviceCycle(ClaimCycle[DeviceDemand]):
             self._searches.steps += search.steps
         if picks is None:
             return NodeResult((INVALID_POOLS if search.invalid_pools else CANNOT_ALLOCATE,))
+        if needs_api_writes and any(pick.device.manifest.get("bindingConditions") for pick in picks):
+            return NodeResult((BINDING_CONDITIONS_UNSUPPORTED,))
         score = 0
         for claim in claims:
             score += _first_available_score(

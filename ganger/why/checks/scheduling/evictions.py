@@ -6,7 +6,7 @@ from ganger.domain.events import PodEvicted
 from ganger.domain.kube.messages import PREEMPTED
 from ganger.domain.objects import Pod
 from ganger.history.history import newest_event_of
-from ganger.interpreting.describing.setbacks import parse_binding_refusal, parse_preemption_pause_end
+from ganger.interpreting.describing.setbacks import parse_preemption_pause_end
 from ganger.interpreting.describing.stop_words import describe_kai_action, describe_kai_eviction
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
@@ -25,36 +25,27 @@ from ganger.why.checks.scheduling.undone_preemption import (
     pods_that_undid_preemption,
 )
 from ganger.why.checks.scheduling.unplaced_pods import refusal_cause_clauses
+from ganger.why.checks.scheduling.unsupported_claims import unsupported_claims_reason
 from ganger.why.checks.started import enough_pods_are_bound
 from ganger.worker.object_views import record_of
 
 
-class PausedOrFutilePreemptionCheck(Check):
-    """Finds a job that could preempt but does not: preemption is paused, or its binding would fail.
+class PausedPreemptionCheck(Check):
+    """Finds a job that could preempt but does not, because its preemption is paused.
 
     - `scheduling.preemptionPaused`: The job has evicted Pods, but lost the freed capacity, so the policy
       `gpu` pauses its preemption. The answer names the Pods that are in its way, if ganger
       has seen them arrive.
       See docs/reference/gpu-policy.md#when-things-fail.
-    - `scheduling.wouldNotBind`: The job would fit after a preemption, but `ganger schedule` could not write
-      its claims, so it evicts nothing.
     """
 
-    codes = (Code.SCHEDULING_PREEMPTION_PAUSED, Code.SCHEDULING_WOULD_NOT_BIND)
+    codes = (Code.SCHEDULING_PREEMPTION_PAUSED,)
 
     def run(self, case: Case) -> Iterator[Finding]:
         if (unit := case.unit) is None:
             return
         if (until := _preemption_pause_end(case)) is not None:
             yield _preemption_paused_finding(unit, until, case.cached(pods_that_undid_preemption))
-        elif (refusal := parse_binding_refusal(case.cached(_preemption_message))) is not None:
-            yield Finding(
-                code=Code.SCHEDULING_WOULD_NOT_BIND,
-                status=Effect.BLOCKS,
-                summary=("ganger does not preempt for it, because it could not write its claims afterwards",),
-                clauses=((refusal,),),
-                said=unit.reported.refusal_quote,
-            )
 
 
 def is_preemption_paused(case: Case) -> bool:
@@ -78,7 +69,7 @@ def was_evicted_for_job(case: Case, unit: SchedulingUnit, victim: Pod) -> bool:
 
 
 def is_preemption_withheld(case: Case) -> bool:
-    return is_preemption_paused(case) or parse_binding_refusal(case.cached(_preemption_message)) is not None
+    return is_preemption_paused(case) or case.cached(unsupported_claims_reason) is not None
 
 
 def is_preemption_overdue(case: Case) -> bool:

@@ -35,6 +35,7 @@ from ganger.why.checks.queue.gang_queue_verdicts import is_blocked_by_gang_queue
 from ganger.why.checks.scheduling.daemon_set_pods import daemon_pods_in_the_way
 from ganger.why.checks.scheduling.scheduler_rules import scheduler_rule_findings
 from ganger.why.checks.scheduling.unplaced_pods import pods_summary_phrase
+from ganger.why.checks.scheduling.unsupported_claims import unsupported_claims_reason
 
 
 class FitsOrCannotTellCheck(Check):
@@ -62,6 +63,8 @@ class FitsOrCannotTellCheck(Check):
     def run(self, case: Case) -> Iterator[Finding]:
         unit = case.unit
         if unit is None or unit.is_scheduled_by_ganger or waits_for_kai_binder(case):
+            return
+        if case.cached(unsupported_claims_reason):
             return
         if unit.lacks_needed_member:
             yield _lacks_needed_member_finding(unit)

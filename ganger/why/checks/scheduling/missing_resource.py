@@ -32,7 +32,6 @@ from ganger.why.checks.common.node_health import (
     running_device_plugin_pod,
 )
 from ganger.why.checks.common.pod_faults import untested_remedy
-from ganger.why.checks.scheduling.evictions import is_preemption_withheld
 from ganger.why.checks.scheduling.unplaced_pods import (
     change_pod_spec_remedy,
     pods_summary_phrase,
@@ -377,7 +376,7 @@ class DeviceClassResourceCheck(Check):
                         asking.setdefault(each.resource, set()).add(pod.key)
         for resource, pods in sorted(asking.items()):
             served = state.devices.class_for_extended_resource(resource)
-            if served is None or _has_device_plugin(state, resource) or is_preemption_withheld(case):
+            if served is None or _has_device_plugin(state, resource):
                 continue
             instead = f"request the devices with a ResourceClaimTemplate instead of {resource}"
             yield Finding(

@@ -35,6 +35,7 @@ from ganger.why.checks.scheduling.reserved_for_others import (
     jobs_owning_pods,
     may_have_unlogged_reservations,
 )
+from ganger.why.checks.scheduling.unsupported_claims import unsupported_claims_reason
 from ganger.why.checks.shortage.demand import demands_of_entity
 from ganger.why.checks.shortage.record import exceeds_empty_nodes
 lazy from ganger.why.case.planned_pods import gpu_policy_job_subject
@@ -193,6 +194,8 @@ def _why_no_reservation_findings(case: Case) -> Iterator[Finding]:
     """Yield a finding on why no nodes are reserved for the job."""
     first, entity = representative_case(case), None if case.unit is None else case.unit.entity
     if entity is None or (like := first.cached(_entity_to_reserve_nodes_for)) is None:
+        return
+    if first.cached(unsupported_claims_reason):
         return
     no_hold = explain_no_hold(case.state, entity, case.now, like=like)
     if may_have_unlogged_reservations(first) and (
