@@ -4,6 +4,8 @@ from collections.abc import Iterator, Mapping
 from heapq import merge
 from typing import Any, NamedTuple, Protocol
 
+from msgspec.structs import replace
+
 from ganger.domain.events import VerdictObserved
 from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.messages import is_pointer_to_group
@@ -150,7 +152,18 @@ def _read_verdicts(cluster: Cluster, state: State, subjects: list[str]) -> Itera
         if stored.type == VerdictObserved.__name__:
             payload = EVENT_READER.decode_event(stored.type, stored.line).payload
             assert isinstance(payload, VerdictObserved)
-            yield _LoggedVerdict(stored.position, payload)
+            yield _LoggedVerdict(stored.position, _credited_to_members_scheduler(state, payload))
+
+
+def _credited_to_members_scheduler(state: State, verdict: VerdictObserved) -> VerdictObserved:
+    """A native group's condition does not name its author, which is the scheduler of the group's Pods."""
+    kind, _, key = verdict.subject.partition("/")
+    if verdict.condition != f"{kind}InitiallyScheduled":
+        return verdict
+    for members in map(state.members_of, state.leaf_group_keys(kind, key)):
+        if members.pending or members.bound or members.foreign:
+            return replace(verdict, scheduler=state.pods[members.any_pod_key].spec.scheduler)
+    return verdict
 
 
 def _is_still_relevant(state: State, words: VerdictObserved) -> bool:

@@ -44,6 +44,7 @@ from ganger.domain.kube.kinds import (
     WORKLOAD,
     Kind,
 )
+from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.objects import POD_SCHEDULED, TERMINAL_PHASES
 from ganger.interpreting.admission.priority import SYSTEM_CLASSES
 from ganger.interpreting.observing.event_slots import is_worth_storing
@@ -141,6 +142,7 @@ class Observation(msgspec.Struct, frozen=True, gc=False):
 
 _MAX_EARLY_EVENTS: Final = 10_000
 _MAX_EVENTS: Final = 100_000
+_MAX_GROUP_SCHEDULERS: Final = 100_000
 
 
 def deletion_observation(name: ObjectName) -> Observation:
@@ -181,6 +183,8 @@ class Observer:
         """A digest of each Kubernetes Event's verdict, so that a list does not log it again."""
         self._unread = journal.open_dict("unread", tuple[str, str, str], bytes)
         """A digest of the error of each object that cannot be read."""
+        self._group_schedulers = journal.open_dict("groupSchedulers", str, str)
+        """By the key of a native PodGroup, the scheduler of its Pods, unless that is the default one."""
         self._only_read = ReadObserver(journal, self._group_and_owner_of, is_snapshot=is_snapshot)
 
     def observe(self, seen: Observation, at: int) -> Iterator[Payload]:
@@ -275,6 +279,8 @@ class Observer:
         elif kind is POD:
             yield from self._forget_pod(key)
         elif kind in GROUP_KINDS:
+            if kind is POD_GROUP:
+                self._group_schedulers.pop(key)
             yield from self._gangs.drop_group(kind, key)
         else:
             yield from self._objects.forget(kind, key)
@@ -298,6 +304,8 @@ class Observer:
         is_alone = previous is None and self._gangs.put_daemon_without_gang(key, pod)
         if not is_alone and (body is not None or self._gangs.pod_names_missing_gang(pod, group)):
             group = yield from self._gangs.resolve_group_of_pod(pod, key)
+        if previous is None and group is not None and pod.spec.scheduling_group is not None:
+            self._note_scheduler_of_group(group, pod.spec.scheduler_name or DEFAULT_SCHEDULER)
         logged = () if previous is None else previous.verdicts
         if logged and node is not None:
             logged = tuple(each for each in logged if each.condition != POD_SCHEDULED)
@@ -330,6 +338,13 @@ class Observer:
             key, pod, seen.object, at, is_new=previous is None, has_conditions=has_conditions
         )
         return key
+
+    def _note_scheduler_of_group(self, group: str, scheduler: str) -> None:
+        if scheduler == DEFAULT_SCHEDULER:
+            self._group_schedulers.pop(group)
+        elif self._group_schedulers.get(group) != scheduler:
+            self._group_schedulers[group] = scheduler
+            self._group_schedulers.drop_oldest_beyond(_MAX_GROUP_SCHEDULERS)  # of groups that never came
 
     def _forget_pod(self, key: str) -> Iterator[Payload]:
         """Forget a deleted Pod, and yield PodDeleted and the changes of its gang."""
@@ -425,7 +440,9 @@ class Observer:
             yield from self._objects.log_if_new_or_changed(kind, key, metadata.uid, body)
         if kind is WORKLOAD:
             yield from self._gangs.put_workload(key, body)
-        yield from self._log_new_verdicts(kind.name, key, verdicts_of_group(conditions), at)
+        scheduler = self._group_schedulers.get(key) if kind is POD_GROUP else None
+        verdicts = verdicts_of_group(conditions, scheduler or DEFAULT_SCHEDULER)
+        yield from self._log_new_verdicts(kind.name, key, verdicts, at)
         return key
 
     def _observe_gang(

@@ -48,10 +48,9 @@ def verdicts_of_pod(pod: TrimmedPod) -> Iterator[ReportedVerdict]:
             yield verdict_from_condition(condition, scheduler)
 
 
-def verdicts_of_group(conditions: Iterable[TrimmedCondition]) -> list[ReportedVerdict]:
-    return [
-        verdict_from_condition(condition, DEFAULT_SCHEDULER) for condition in conditions if condition.type
-    ]
+def verdicts_of_group(conditions: Iterable[TrimmedCondition], scheduler: str) -> list[ReportedVerdict]:
+    """A group names no scheduler, so `scheduler` is that of its Pods."""
+    return [verdict_from_condition(condition, scheduler) for condition in conditions if condition.type]
 
 
 def verdict_from_condition(condition: TrimmedCondition, scheduler: str) -> ReportedVerdict:
