@@ -73,6 +73,7 @@ from ganger.domain.state import queueing_hints as hints
 from ganger.domain.state.daemon_nominations import update_daemon_nominations
 from ganger.domain.state.gpu import fold as gpu
 from ganger.domain.state.gpu.fold import Reducer
+from ganger.domain.state.group_terms import scheduled_manifest
 from ganger.domain.state.member_priority import new_member_sets_priority, with_member_priority
 from ganger.domain.state.requeueing import (
     is_active_on_node,
@@ -369,7 +370,7 @@ def _apply_group_updated(state: State, updated: ev.Updated, position: int, at: i
         raise CorruptLog(f"there is no {kind} {updated.key}")
     if updated.object is not UNSET:
         new = read_group(
-            updated.object,
+            scheduled_manifest(updated),
             kind,
             arrival=group.arrival,
             created_us=group.created_us,

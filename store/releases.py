@@ -43,7 +43,10 @@ SCHEMA_RELEASES: Final[dict[str, Release]] = {
 
 After a new index or cache, or a column that may stay empty, that is the release of the migration before."""
 
-EVENT_RELEASES: Final[dict[tuple[str, int], Release]] = {("SchedulerConfigured", 7): Release(0, 9, 0)}
+EVENT_RELEASES: Final[dict[tuple[str, int], Release]] = {
+    ("SchedulerConfigured", 7): Release(0, 9, 0),
+    ("PodGroupUpdated", 2): Release(0, 10, 0),
+}
 """For each type and version of an event, the first release that has it."""
 
 KIND_RELEASES: Final[dict[str, Release]] = {

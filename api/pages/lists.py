@@ -3,7 +3,7 @@
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from ganger.api.errors import bad_value_error
 from ganger.api.pages.gang_states import GangState, GangStates
@@ -15,6 +15,7 @@ from ganger.domain.state.state import State
 from ganger.explaining.question import members_awaiting_binding
 from ganger.interpreting.describing.queue_listing import BINDING, shown_lane_of
 from ganger.worker.cluster import Cluster
+from ganger.worker.object_views import object_in
 
 LISTED_KINDS = (POD_GROUP, COMPOSITE_POD_GROUP, POD, NODE)
 
@@ -93,9 +94,12 @@ def list_gangs(
     chosen = {f"{ranks[each]} {key}": groups[key] for key, each in states.items() if only in ("", each)}
     shown, pages = _page_after_key(chosen, after, limit)
     counts = Counter(states.values())
+    objects = cluster.manifests_at([group.manifest for group in shown], object_in)
     return Listing(
         heads=("Pods", "scheduling queue", "policy", "priority", "parent"),
-        rows=tuple(_gang_row(state, gangs, group, states[group.key], now) for group in shown),
+        rows=tuple(
+            _gang_row(state, gangs, group, objects[group.manifest], states[group.key], now) for group in shown
+        ),
         pages=pages,
         states=[(each, counts[each]) for each in GangState if counts[each]],
     )
@@ -111,11 +115,13 @@ def _page_after_key[T](items: Mapping[str, T], after: str, limit: int) -> tuple[
     return [items[key] for key in shown], pages._replace(moves=moves)
 
 
-def _gang_row(state: State, gangs: GangStates, group: Group, shown: GangState, now: int) -> ObjectRow:
+def _gang_row(
+    state: State, gangs: GangStates, group: Group, manifest: Mapping[str, Any], shown: GangState, now: int
+) -> ObjectRow:
     cells = (
         gangs.describe_pods(group),
         "" if shown is GangState.FINISHED else _queue_state_text(state, group, now),
-        _group_policy_text(group),
+        _group_policy_text(manifest),
         str(group.priority),
         group.parent or "",
     )
@@ -148,6 +154,8 @@ def _queue_state_text(state: State, group: Group, now: int) -> str:
     return BINDING if members_awaiting_binding(state, group) else ""
 
 
-def _group_policy_text(group: Group) -> str:
-    field = "minCount" if group.kind == POD_GROUP.name else "minGroupCount"
-    return f"{field} {group.min_count}" if group.policy == "gang" else group.policy
+def _group_policy_text(manifest: Mapping[str, Any]) -> str:
+    """Return the policy that the object has, even if ganger schedules it with a lower minimum."""
+    gang = manifest.get("spec", {}).get("schedulingPolicy", {}).get("gang")
+    field = "minCount" if manifest["kind"] == POD_GROUP.name else "minGroupCount"
+    return "basic" if gang is None else f"{field} {gang[field]}"

@@ -168,6 +168,7 @@ PAYLOADS: dict[str, type[Payload]] = {payload.__name__: payload for payload in g
 VERSIONS: dict[str, int] = dict.fromkeys(PAYLOADS, 1) | {
     "ClusterObserved": 6,
     "GroupAttempted": 2,
+    "PodGroupUpdated": 2,
     "SchedulerConfigured": 7,
 }
 """The schema version that this program writes, by type. `upcasters` reads the earlier versions."""

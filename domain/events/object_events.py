@@ -139,7 +139,11 @@ class PodGroupAdded(Added, frozen=True):
 
 
 class PodGroupUpdated(Updated, frozen=True):
-    """A PodGroup's minCount changed, or its deletion waits for its Pods (protection finalizer)."""
+    """A PodGroup or ganger's terms for it changed, or its deletion waits for its Pods."""
+
+    terms: msgspec.Raw | UnsetType = UNSET
+    """The fields of the spec by which ganger schedules the group instead of those in `object`, such as a
+    lower minimum for a Job's last Pods. The cluster does not have them. They hold until the next `object`."""
 
 
 class PodGroupDeleted(Deleted, frozen=True):

@@ -155,6 +155,7 @@ UPCASTERS: dict[tuple[str, int], Upcaster] = {
     ("ClusterObserved", 4): _upcast_unchanged,  # 5 has `gpuResources`
     ("ClusterObserved", 5): _upcast_unchanged,  # 6 has `scope`; see `stated_scope`
     ("GroupAttempted", 1): _upcast_attempt_v1,  # 2 has fields for facts that were only in sentences
+    ("PodGroupUpdated", 1): _upcast_unchanged,  # 2 has ganger's terms beside the object, not in it
     ("SchedulerConfigured", 1): _upcast_unchanged,  # 2 has profiles and siblings
     ("SchedulerConfigured", 2): _upcast_unchanged,  # 3 has plugins of other packages in profiles
     ("SchedulerConfigured", 3): _upcast_unchanged,  # 4 has the policy

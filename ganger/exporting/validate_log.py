@@ -43,6 +43,7 @@ from ganger.domain.kube.kinds import KINDS
 from ganger.domain.kube.times import LATEST
 from ganger.domain.objects import PodStage
 from ganger.domain.reducer import fold
+from ganger.domain.state.group_terms import scheduled_manifest
 from ganger.domain.state.snapshots.codec import decode_state, encode_state, format_of
 from ganger.domain.state.state import State
 from ganger.explaining.explain import explain
@@ -199,7 +200,7 @@ class _LogValidator:
         match event.payload:
             case Added() | Updated() | PodAdded() | PodUpdated() as change:
                 if change.object is not UNSET:
-                    self._manifests.check(kind_of(change), change.key, change.object)
+                    self._manifests.check(kind_of(change), change.key, scheduled_manifest(change))
             case ObjectObserved() as seen:
                 check_read_object(seen.kind, seen.key, bytes(seen.object))
             case GroupAttempted() as attempt:

@@ -19,6 +19,7 @@ from ganger.worker.object_views import (
     BuiltInObject,
     Visible,
     as_api_object,
+    object_in,
     pdb_statuses_of,
     stored_manifest_of,
     visible_record_of,
@@ -90,7 +91,7 @@ class ChangeReader:
         if len(steps) < len(self._unreturned):
             cut = self._unreturned[len(steps)].position
             steps = [each for each in steps if each.position < cut] or steps
-        manifests = self._cluster.manifests_at(_manifest_positions(steps))
+        manifests = self._cluster.manifests_at(_manifest_positions(steps), object_in)
         return [_to_object_versions(self._unreturned.popleft(), manifests) for _ in steps]
 
     def _apply_events(self, most: int) -> None:

@@ -1,5 +1,7 @@
 """The differences between two points in time of a cluster."""
 
+from functools import partial
+
 from msgspec.structs import replace
 
 from ganger.domain.state.state import State
@@ -9,6 +11,7 @@ from ganger.history.times.present import present_time
 from ganger.interpreting.describing.difference import StateDifference, diff_states
 from ganger.store.skipped_damage import left_out_if_unreadable, skipping_damage
 from ganger.worker.cluster import Cluster
+from ganger.worker.object_views import compared_manifest_in
 
 
 def diff_cluster_between(cluster: Cluster, since: Moment, until: Moment | None = None) -> StateDifference:
@@ -26,5 +29,6 @@ def diff_cluster_between(cluster: Cluster, since: Moment, until: Moment | None =
 def _compare(cluster: Cluster, before: State, after: State, *, then: int, now: int) -> StateDifference:
     """If a manifest is damaged, the changed objects get no descriptions."""
     with left_out_if_unreadable():
-        return diff_states(before, after, then=then, now=now, manifests_at=cluster.manifests_at)
+        manifests_at = partial(cluster.manifests_at, read=compared_manifest_in)
+        return diff_states(before, after, then=then, now=now, manifests_at=manifests_at)
     return replace(diff_states(before, after, then=then, now=now), notes=damage_notes())

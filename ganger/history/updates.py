@@ -9,9 +9,11 @@ from msgspec import UNSET
 from ganger.domain import events as ev
 from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.phrase import Ref
+from ganger.domain.state.group_terms import terms_in
 from ganger.domain.state.read_objects import REPORT_KINDS
 from ganger.interpreting.describing.change_words import without_implied_fields
 from ganger.interpreting.describing.field_changes import changed_fields
+from ganger.interpreting.describing.term_changes import with_terms_beside
 from ganger.interpreting.describing.writers import writer_of
 from ganger.interpreting.findings.changes import FieldChange
 from ganger.store.chain import StoredEvent
@@ -89,7 +91,9 @@ def version_in(payload: ev.Payload) -> _Version | None:
         case ev.ObjectObserved() if payload.kind not in REPORT_KINDS:
             return _Version(payload.kind, payload.key, payload.uid, payload.object)
         case ev.Added() | ev.Updated() | ev.PodAdded() | ev.PodUpdated() if payload.object is not UNSET:
-            return _Version(ev.kind_of(payload), payload.key, "", payload.object)
+            return _Version(
+                ev.kind_of(payload), payload.key, "", with_terms_beside(payload.object, terms_in(payload))
+            )
         case _:
             return None
 

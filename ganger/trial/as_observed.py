@@ -11,6 +11,7 @@ from msgspec import Raw, json
 from ganger.domain import events as ev
 from ganger.domain.errors import BadRequest
 from ganger.domain.events.envelope import canonical_json
+from ganger.domain.state.group_terms import scheduled_manifest
 from ganger.domain.state.state import State
 from ganger.interpreting.observing.observer import Observation, Observer
 from ganger.interpreting.workloads.jobs.registry import readers_in
@@ -57,7 +58,7 @@ def _as_update_if_exists(state: State, payload: ev.Payload) -> ev.Payload:
     kind = ev.kind_of(payload)
     if (group := state.group_of(f"{kind}/{payload.key}") if kind.endswith("PodGroup") else None) is None:
         return payload
-    manifest = json.decode(payload.object)
+    manifest = json.decode(scheduled_manifest(payload))
     manifest["metadata"]["uid"] = group.uid
     fields: dict[str, Any] = {"key": payload.key, "object": Raw(canonical_json(manifest))}
     return ev.PAYLOADS[f"{kind}Updated"](**fields)

@@ -4,7 +4,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from typing import Any, ClassVar
 
 import msgspec
-from msgspec import UNSET
+from msgspec import UNSET, Raw, UnsetType
 
 from ganger.domain.errors import CorruptLog, Expired
 from ganger.domain.events import Added, Deletion, Event, PodAdded, PodUpdated, Updated
@@ -16,10 +16,12 @@ from ganger.domain.objects import Group, NodeRecord, Pod, StatusCondition, Store
 from ganger.domain.state.budgets import BudgetCounts, compute_budget_status
 from ganger.domain.state.conditions import with_current_condition
 from ganger.domain.state.gating import is_in_gang_of_its_label
+from ganger.domain.state.group_terms import terms_in, with_terms
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import MANIFESTS_AT_A_TIME
 from ganger.interpreting.admission.api_types.meta import DEFAULT_NAMESPACE
 from ganger.interpreting.admission.priority import SYSTEM_CLASSES, SYSTEM_DESCRIPTIONS
+from ganger.interpreting.describing.term_changes import with_terms_beside
 from ganger.worker.folded_log import FoldedLog
 
 Record = Pod | Group | NodeRecord | StoredObject
@@ -64,6 +66,29 @@ Visible = Record | BuiltInObject
 """The record of an object that can be read."""
 
 
+def manifest_in(event: Event) -> dict[str, Any]:
+    """Return the manifest by which an event's object is scheduled. That of a PodGroup has ganger's terms."""
+    return _decode_manifest(event, with_terms)
+
+
+def object_in(event: Event) -> dict[str, Any]:
+    """Return an event's object as the cluster has it."""
+    return _decode_manifest(event, lambda manifest, _terms: manifest)
+
+
+def compared_manifest_in(event: Event) -> dict[str, Any]:
+    """Return an event's object with ganger's terms beside it, so that a comparison tells the two apart."""
+    return _decode_manifest(event, with_terms_beside)
+
+
+def _decode_manifest(event: Event, combine: Callable[[Raw, Raw | UnsetType], Raw]) -> dict[str, Any]:
+    payload = event.payload
+    if isinstance(payload, Added | Updated | PodAdded | PodUpdated) and payload.object is not UNSET:
+        manifest: dict[str, Any] = msgspec.json.decode(combine(payload.object, terms_in(payload)))
+        return manifest
+    raise CorruptLog(f"{type(payload).__name__} contains no manifest", position=event.position)
+
+
 class ObjectViews(FoldedLog):
     """A FoldedLog that returns its objects as the Kubernetes API would show them."""
 
@@ -76,9 +101,11 @@ class ObjectViews(FoldedLog):
         """The manifest in the event at `position`. Raises CorruptLog if it has none."""
         return manifest_in(self.event(position))
 
-    def manifests_at(self, positions: Collection[int]) -> dict[int, dict[str, Any]]:
+    def manifests_at(
+        self, positions: Collection[int], read: Callable[[Event], dict[str, Any]] = manifest_in
+    ) -> dict[int, dict[str, Any]]:
         """The manifests at `positions`. Raises CorruptLog if an event has none, Expired if it is gone."""
-        found = {position: manifest_in(each) for position, each in self.events_at(positions).items()}
+        found = {position: read(each) for position, each in self.events_at(positions).items()}
         missing = set(positions).difference(found)
         if missing:
             raise Expired(f"there is no event at position {min(missing)}")
@@ -95,7 +122,9 @@ class ObjectViews(FoldedLog):
         record = visible_record_of(then, kind.name, key)
         if record is None:
             return None
-        manifest = record.body if isinstance(record, BuiltInObject) else self.manifest_at(record.manifest)
+        manifest = (
+            record.body if isinstance(record, BuiltInObject) else object_in(self.event(record.manifest))
+        )
         count = pdb_statuses_of(then, kind.name, [key]).get(key)
         return as_api_object(
             self.record_as_of(record, state, now), manifest, count, is_real=then.observed is not None
@@ -138,19 +167,11 @@ class ObjectViews(FoldedLog):
         for start in range(0, len(records), MANIFESTS_AT_A_TIME):
             page = records[start : start + MANIFESTS_AT_A_TIME]
             manifests = self.manifests_at(
-                [record.manifest for record in page if not isinstance(record, BuiltInObject)]
+                [record.manifest for record in page if not isinstance(record, BuiltInObject)], object_in
             )
             for record in page:
                 manifest = record.body if isinstance(record, BuiltInObject) else manifests[record.manifest]
                 yield as_api_object(record, manifest, counts.get(record.key), is_real=is_real)
-
-
-def manifest_in(event: Event) -> dict[str, Any]:
-    payload = event.payload
-    if isinstance(payload, Added | Updated | PodAdded | PodUpdated) and payload.object is not UNSET:
-        manifest: dict[str, Any] = msgspec.json.decode(payload.object)
-        return manifest
-    raise CorruptLog(f"{type(payload).__name__} contains no manifest", position=event.position)
 
 
 def record_of(state: State, kind: str, key: str) -> Record | None:

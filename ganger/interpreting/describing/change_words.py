@@ -7,6 +7,7 @@ from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP
 from ganger.domain.kube.taints import format_taint, parse_taint
 from ganger.domain.kube.wording import count_noun, first_few
 from ganger.interpreting.describing.field_changes import QUOTA_FIELDS
+from ganger.interpreting.describing.term_changes import TERMS, describe_term
 from ganger.interpreting.findings.changes import (
     SCHEDULER_CONFIGURATION,
     Action,
@@ -125,6 +126,8 @@ def describe_field(kind: str, field: FieldChange) -> Predicate:
     """Return what an object did, to follow its name: `was cordoned`, `lost the label pool=train`."""
     if kind == SCHEDULER_CONFIGURATION and (text := _describe_switched_plugin(field)):
         return text
+    if field.path[:1] == (TERMS,):
+        return Predicate("is", describe_term(field))
     if kind == "Node" and (text := _describe_node_field(field)):
         return text
     if field.path == traits_of(kind).edit_sign:
@@ -140,6 +143,9 @@ def describe_field(kind: str, field: FieldChange) -> Predicate:
             return Predicate("got", "a new deadline for its deletion")
         case (*_, "gang", "minCount" | "minGroupCount" as minimum):
             return Predicate("went", f"from a {minimum} of {before} to {after}")
+        case ("spec", "priority") if kind in (POD_GROUP.name, COMPOSITE_POD_GROUP.name):
+            # It is immutable, except where ganger derives it for a gang of another system.
+            return Predicate("is", f"ranked by ganger at priority {after}, the highest of its Pods")
         case ("spec", "claimRef"):
             return Predicate("was", "freed of its claim" if field.after is None else "reserved for a claim")
         case ("spec", "drivers", ListItem() as driver, "allocatable", "count"):

@@ -24,6 +24,7 @@ from ganger.domain.objects import (
 )
 from ganger.domain.state.read_objects import REPORT_KINDS, ReadObject
 from ganger.domain.state.state import State
+from ganger.domain.state.stored_manifests import read_group
 from ganger.interpreting.admission.configuration.write import dump_configuration
 from ganger.interpreting.describing.change_words import (
     describe_field,
@@ -34,6 +35,7 @@ from ganger.interpreting.describing.change_words import (
 from ganger.interpreting.describing.claim_bindings import claim_binding_status_fields
 from ganger.interpreting.describing.field_changes import changed_fields
 from ganger.interpreting.describing.figures.references import LogMoment
+from ganger.interpreting.describing.term_changes import TERMS
 
 Facets = dict[str, str]
 """The compared values of an object, by name. A missing value is not in it."""
@@ -153,6 +155,8 @@ def _diff_all_objects(
     ):
         old, new = records(before), records(after)
         updates = {} if manifests_at is None else _describe_updates(kind, old, new, manifests_at)
+        if kind == POD_GROUP and manifests_at is not None:
+            old, new = _without_terms(old, new, manifests_at), _without_terms(new, old, manifests_at)
         for key in sorted(old.keys() | new.keys()):
             change = _diff_one_object(
                 f"{kind}/{key}", (before, old.get(key)), (after, new.get(key)), read_facets
@@ -168,6 +172,21 @@ Records = Mapping[str, Any]
 Side = tuple[State, Any]
 """A State and its record of one object, which is None if the object does not exist there."""
 FacetReader = Callable[[State, Any], Facets]
+
+
+def _without_terms(groups: Records, others: Records, manifests_at: ManifestReader) -> Records:
+    """Return `groups` as the cluster has them. Those with the same manifest in `others` need no change."""
+    changed = [
+        each for key, each in groups.items() if key not in others or others[key].manifest != each.manifest
+    ]
+    manifests, result = manifests_at([each.manifest for each in changed]), dict(groups)
+    for group in changed:
+        if TERMS in (manifest := manifests[group.manifest]):
+            own = read_group(msgspec.Raw(msgspec.json.encode(manifest)), arrival=0, created_us=0)
+            result[group.key] = msgspec.structs.replace(
+                group, policy=own.policy, min_count=own.min_count, topology_key=own.topology_key
+            )
+    return result
 
 
 def _describe_updates(

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.state.wanted_pods import SUMMARY
+from ganger.interpreting.describing.term_changes import TERMS
 from ganger.interpreting.findings.changes import FieldChange, FieldPath, ListItem
 from ganger.interpreting.findings.edits import Manifest
 from ganger.interpreting.workloads.kind_traits import traits_of
@@ -28,7 +29,7 @@ _AMOUNT_MAPS: Final = frozenset(
 )
 QUOTA_FIELDS: Final = frozenset({"nominalQuota", "borrowingLimit", "lendingLimit"})
 _TEXT_MAPS: Final = frozenset({"labels", "annotations", "nodeLabels", "nodeSelector", "matchLabels"})
-_COLLECTIONS: Final = _AMOUNT_MAPS | _TEXT_MAPS | {"metadata", "spec", "status", "resources"}
+_COLLECTIONS: Final = _AMOUNT_MAPS | _TEXT_MAPS | {"metadata", "spec", "status", "resources", TERMS}
 """The maps that mean the same when empty and when absent, unlike `namespaceSelector: {}` or `basic: {}`."""
 
 _UNCOMPARED_PARTS: Final = ("apiVersion", "kind", SUMMARY)

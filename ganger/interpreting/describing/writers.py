@@ -5,6 +5,7 @@ from itertools import accumulate
 
 from ganger.domain.events import Event, ObjectObserved
 from ganger.domain.events.envelope import USER, Writers, item_step, path_step
+from ganger.interpreting.describing.term_changes import TERMS
 from ganger.interpreting.findings.changes import DELETION_MARK, FieldChange, FieldPath, ListItem
 from ganger.interpreting.workloads.kind_traits import traits_of
 
@@ -14,6 +15,8 @@ def writer_of(event: Event, field: FieldChange | None) -> str | None:
 
     Without a field, return who created or deleted the object. The event must have been read from a log.
     """
+    if field is not None and field.path[:1] == (TERMS,):
+        return None  # nobody wrote it to the cluster
     role, _, user = event.actor.partition(":")
     if role == USER:
         return user or None

@@ -4,14 +4,17 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
 from ganger.domain.events import (
     PAYLOADS,
     Payload,
+    PodGroupUpdated,
 )
 from ganger.domain.kube.kinds import (
     Kind,
 )
+from ganger.domain.state.group_terms import with_terms
 from ganger.interpreting.admission.check_stored import StoredManifestChecker
 from ganger.interpreting.observing.journal import Journal
 from ganger.interpreting.workloads.trimming.observed_manifests import (
@@ -53,20 +56,27 @@ class KnownObjects:
         self._on_gone = on_gone
         self.manifests = StoredManifestChecker()
 
-    def log_if_new_or_changed(self, kind: Kind, key: str, uid: str, body: msgspec.Raw) -> Iterator[Payload]:
+    def log_if_new_or_changed(
+        self, kind: Kind, key: str, uid: str, body: msgspec.Raw, terms: msgspec.Raw | UnsetType = UNSET
+    ) -> Iterator[Payload]:
+        """Yield the events for an object. Only a PodGroup can have `terms`, which come with an update."""
         previous = self.known.get((kind.name, key))
         if previous is not None and previous.uid != uid:
             yield from self.forget(kind, key)
             previous = None
-        digest = digest_of(body)
+        digest = digest_of(body if terms is UNSET else bytes(body) + bytes(terms))
         if previous is not None and previous.body == digest:
             return
-        self.validate_manifest(kind, key, body)
-        word = "Added" if previous is None else "Updated"
+        self.validate_manifest(kind, key, with_terms(body, terms))
         verdicts = () if previous is None else previous.verdicts
         self.known[kind.name, key] = KnownObject(uid, digest, verdicts=verdicts)
         fields: dict[str, Any] = {"key": key, "object": body}
-        yield PAYLOADS[f"{kind.name}{word}"](**fields)
+        if previous is None:
+            yield PAYLOADS[f"{kind.name}Added"](**fields)
+        if terms is not UNSET:
+            yield PodGroupUpdated(key=key, object=body, terms=terms)
+        elif previous is not None:
+            yield PAYLOADS[f"{kind.name}Updated"](**fields)
 
     def validate_manifest(self, kind: Kind, key: str, body: msgspec.Raw) -> None:
         self.manifests.check(kind.name, validate_indexable_name(key), body)

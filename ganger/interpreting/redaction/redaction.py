@@ -276,7 +276,7 @@ class Redactor:
         uid = getattr(payload, "uid", None)
         if uid is not None:
             changed["uid"] = self.name(uid)
-        for field in ("object", "status"):
+        for field in ("object", "status", "terms"):
             raw = getattr(payload, field, UNSET)
             if isinstance(raw, msgspec.Raw):
                 changed[field] = self._redact_manifest(raw)

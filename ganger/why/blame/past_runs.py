@@ -11,6 +11,7 @@ from ganger.domain import events as ev
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import LATEST
+from ganger.domain.state.group_terms import scheduled_manifest
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import read_group
 from ganger.history.followed_pods import decode_in_order, follow_pods, read_events_of
@@ -198,7 +199,7 @@ def gang_minimums(events: Iterable[ev.Event]) -> Iterator[tuple[int, str, int]]:
     for event in events:
         payload = event.payload
         if isinstance(payload, ev.PodGroupAdded | ev.PodGroupUpdated) and payload.object:
-            group = read_group(payload.object, POD_GROUP.name, arrival=0, created_us=0)
+            group = read_group(scheduled_manifest(payload), POD_GROUP.name, arrival=0, created_us=0)
             yield event.position, payload.key, group.min_count
 
 

@@ -1,6 +1,6 @@
 """The terms on which a gang starts: its minimum, its topology and its followers, by its Pods and jobs.
 
-The observer writes them into the group in the log. So the cycle needs no rule for Jobs or annotations, and
+The observer logs them with the group. So the cycle needs no rule for Jobs or annotations, and
 a log is decided again by the terms that it has.
 """
 

@@ -9,6 +9,7 @@ from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 import msgspec
+from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
 from ganger.domain.events import (
@@ -25,6 +26,7 @@ from ganger.domain.kube.kinds import (
 )
 from ganger.domain.objects import TERMINAL_PHASES
 from ganger.domain.state.gating import GANG_NAME
+from ganger.domain.state.group_terms import terms_between
 from ganger.interpreting.observing.gangs.default_groups import (
     DefaultGroups,
     GroupChange,
@@ -386,16 +388,14 @@ class ObservedGangs:
                 yield from self.put_group(POD_GROUP, key, uid, body)
 
     def _log_native_pod_group(self, key: str, uid: str, body: msgspec.Raw) -> Iterator[Payload]:
-        """Yield the event for a native PodGroup, with the minimum and topology that its Pods imply."""
-        logged = body
+        """Yield the event for a native PodGroup, with the terms that its Pods imply."""
+        terms: msgspec.Raw | UnsetType = UNSET
         if self._terms.members.pod_keys_by_member(key):
             if self._own_groups.get(key) != bytes(body):
                 self._objects.validate_manifest(POD_GROUP, key, body)
-            manifest = msgspec.json.decode(body)
-            spec = self._terms.group_spec_with_terms(key, manifest.get("spec", {}))
-            if spec != manifest.get("spec", {}):
-                logged = msgspec.Raw(canonical_json({**manifest, "spec": spec}))
-        yield from self._objects.log_if_new_or_changed(POD_GROUP, key, uid, logged)
+            spec = msgspec.json.decode(body).get("spec", {})
+            terms = terms_between(spec, self._terms.group_spec_with_terms(key, spec) or spec)
+        yield from self._objects.log_if_new_or_changed(POD_GROUP, key, uid, body, terms)
         self._own_groups[key] = bytes(body)
 
     # Gangs of other systems
@@ -450,9 +450,10 @@ class ObservedGangs:
         priority = max(map(self._priorities.__getitem__, deciding), default=0)
         for group in groups:
             manifest = group.manifest
+            own = {**manifest["spec"], "priority": priority}
             spec = self._terms.group_spec_with_terms(
                 group.key,
-                {**manifest["spec"], "priority": priority},
+                own,
                 has_object=gang.api_group is not None,
                 unplaceable=gang.gang.unplaceable,
                 is_inferred=gang.gang.is_inferred,
@@ -460,9 +461,11 @@ class ObservedGangs:
             if spec is None:
                 yield from self._objects.forget(group.kind, group.key)
                 return
-            body = msgspec.Raw(canonical_json({**manifest, "spec": spec}))
+            if gang.api_group is None or group.kind is not POD_GROUP:
+                own = spec  # no object in the cluster has another minimum
+            body = msgspec.Raw(canonical_json({**manifest, "spec": own}))
             yield from self._objects.log_if_new_or_changed(
-                group.kind, group.key, manifest["metadata"]["uid"], body
+                group.kind, group.key, manifest["metadata"]["uid"], body, terms_between(own, spec)
             )
 
     def drop_gang(self, system: str, name: str) -> Iterator[Payload]:

@@ -12,6 +12,7 @@ from ganger.domain import events as ev
 from ganger.domain.kube.times import LATEST
 from ganger.domain.objects import COMPOSITE, POD_GROUP, Group
 from ganger.domain.state.group_forest import Tree
+from ganger.domain.state.group_terms import scheduled_manifest
 from ganger.domain.state.stored_manifests import parse_time_or, read_group, read_metadata
 from ganger.interpreting.findings.stops import Stop
 from ganger.interpreting.job_life import min_pods_of_tree
@@ -135,7 +136,7 @@ class LoggedJob:
 
     def _read_group(self, change: ev.Added | ev.Updated) -> None:
         if change.object is not UNSET:
-            group = read_group(change.object, ev.kind_of(change), arrival=0, created_us=0)
+            group = read_group(scheduled_manifest(change), ev.kind_of(change), arrival=0, created_us=0)
             self._groups[group.subject] = group
             self._minimums += minimums_of([group], self._seen.at)
             part = self._find_or_add_part(group.subject, change.object, is_group=True)
