@@ -26,9 +26,9 @@ _MOST_AT_ONE_TIME = 1_000
 class BindingWorld:
     """Each Pod needs one cpu. `nodes` says how many each node has. `evicts_others` is `--preempt-others`."""
 
-    def __init__(self, log, nodes, *, evicts_others=False):
+    def __init__(self, log, nodes, *, evicts_others=False, server=None):
         self.log, self.nodes, self._evicts_others = log, nodes, evicts_others
-        self.server = UnreliableApiServer()
+        self.server = server or UnreliableApiServer()
         self.clock = self.server.clock
         self.readiness = {}
         """What the claims of a Pod say, by its key."""
