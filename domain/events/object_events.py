@@ -138,7 +138,7 @@ class PodGroupAdded(Added, frozen=True):
     """A PodGroup was created; Pods that name it may be older."""
 
 
-class PodGroupUpdated(Updated, frozen=True):
+class PodGroupUpdated(Updated, frozen=True, kw_only=True):
     """A PodGroup or ganger's terms for it changed, or its deletion waits for its Pods."""
 
     terms: msgspec.Raw | UnsetType = UNSET
