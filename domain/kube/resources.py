@@ -71,6 +71,16 @@ def effective_requests(spec: Mapping[str, Any], *, unstated: Quantities | None =
     containers that do not request a resource. Sources: k8s.io/component-helpers, PodRequests; KEP-753
     (sidecars); KEP-2837 (pod level).
     """
+    total = milli_requests_of_containers(spec, unstated)
+    total |= {name: asked for name, asked in _milli_requests(spec).items() if is_pod_level_resource(name)}
+    total = _sum_resources(total, [_to_milli_amounts(spec.get("overhead") or {})])
+    return {name: amount for name, amount in _in_base_units(total).items() if amount}
+
+
+def milli_requests_of_containers(
+    spec: Mapping[str, Any], unstated: Quantities | None = None
+) -> dict[str, int]:
+    """Return the containers' part of `effective_requests`, in thousandths and with zeros."""
     defaults = _to_milli_amounts(unstated or {})
     running = _sum_resources(
         {}, (defaults | _milli_requests(container) for container in spec.get("containers") or ())
@@ -84,10 +94,7 @@ def effective_requests(spec: Mapping[str, Any], *, unstated: Quantities | None =
         peak |= {name: max(amount, peak.get(name, 0)) for name, amount in with_sidecars.items()}
         if is_sidecar(container):
             sidecars |= with_sidecars
-    total = _max_per_resource(_sum_resources(running, [sidecars]), peak)
-    total |= {name: asked for name, asked in _milli_requests(spec).items() if _is_pod_level_resource(name)}
-    total = _sum_resources(total, [_to_milli_amounts(spec.get("overhead") or {})])
-    return {name: amount for name, amount in _in_base_units(total).items() if amount}
+    return _max_per_resource(_sum_resources(running, [sidecars]), peak)
 
 
 def lower_request(spec: dict[str, Any], resource: str, quantity: Number) -> None:
@@ -148,7 +155,7 @@ def _max_per_resource(one: Mapping[str, int], other: Mapping[str, int]) -> dict[
     return {name: max(one.get(name, 0), other.get(name, 0)) for name in {**one, **other}}
 
 
-def _is_pod_level_resource(resource: str) -> bool:
+def is_pod_level_resource(resource: str) -> bool:
     return resource in (CPU, MEMORY) or resource.startswith("hugepages-")
 
 

@@ -48,6 +48,27 @@ class ClusterVersion(NamedTuple):
         return 0 < self.minor < 38
 
     @property
+    def may_refuse_groups_of_jobs(self) -> bool:
+        """Whether the Job controller can make a Workload or PodGroup that the API server refuses.
+
+        Source: job_scheduling_manager.go, which shortens names from 1.38 on.
+        """
+        return self.minor in (36, 37)
+
+    @property
+    def makes_gangs_of_indexed_jobs(self) -> bool:
+        """Whether only Indexed Jobs get a group, without asking. Source: IsGangSchedulingCandidate."""
+        return self.minor == 36
+
+    @property
+    def defaults_pod_resources_last(self) -> bool:
+        """Whether a Pod's own requests and limits get their defaults after those of a LimitRange.
+
+        Source: the feature gate PodLevelResourcesFixDefaulting.
+        """
+        return self.minor_of_applied_rules >= 37
+
+    @property
     def may_rank_nodes_by_victims(self) -> bool:
         """Whether a group that preempts may prefer the nodes with the least important victims.
 

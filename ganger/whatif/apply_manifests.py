@@ -5,6 +5,7 @@ from itertools import count
 from typing import Any, Final
 from uuid import NAMESPACE_URL, uuid5
 
+from ganger.domain.errors import BadRequest
 from ganger.domain.events.envelope import USER
 from ganger.domain.kube.kinds import NAMESPACE, POD
 from ganger.domain.kube.phrase import Ref
@@ -13,6 +14,8 @@ from ganger.interpreting.admission import faults
 from ganger.interpreting.admission.admit import Change
 from ganger.interpreting.admission.api_types.meta import DEFAULT_NAMESPACE, generated_name
 from ganger.interpreting.findings.edits import PutObject
+from ganger.interpreting.workloads.creation.missing_pods import decode_pod_spec
+from ganger.interpreting.workloads.creation.template_defaults import with_admission_defaults
 from ganger.interpreting.workloads.jobs.job_view import view_of
 from ganger.interpreting.workloads.jobs.manifests import ManifestSection
 from ganger.interpreting.workloads.jobs.pods_of_jobs import manifest_name, qualified_kind
@@ -176,6 +179,8 @@ def _with_server_defaults(cluster: Cluster, manifest: dict[str, Any]) -> dict[st
             if is_new and labels
             else manifest
         )
+    if state.observed is not None and key not in state.pods and whole.at("spec").fields.get("resources"):
+        return _with_pod_level_defaults(state, manifest)
     if state.observed is None or key not in state.pods or whole.at("spec").items_of("tolerations"):
         return manifest
     tolerations = cluster.manifest_at(state.pods[key].manifest)["spec"].get("tolerations")
@@ -184,6 +189,16 @@ def _with_server_defaults(cluster: Cluster, manifest: dict[str, Any]) -> dict[st
         if tolerations
         else manifest
     )
+
+
+def _with_pod_level_defaults(state: State, pod: dict[str, Any]) -> dict[str, Any]:
+    """Complete a Pod's `spec.resources` now, since ganger's admission would do it without the LimitRanges."""
+    try:
+        decode_pod_spec(pod["spec"])
+        created = with_admission_defaults(state, _namespace_of(pod), pod)
+    except BadRequest, ValueError:
+        return pod  # admission, or the check of the LimitRanges, names the wrong value
+    return {**pod, "spec": {**pod["spec"], "resources": created["spec"]["resources"]}}
 
 
 def _apply_read_only_kind(

@@ -10,6 +10,7 @@ from ganger.domain.errors import FieldError
 from ganger.domain.kube.alpha_groups import WorkloadRef
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
+from ganger.domain.kube.version_rules import ClusterVersion
 from ganger.domain.objects import PREEMPT_LOWER
 from ganger.interpreting.admission import faults, names, resources
 from ganger.interpreting.admission.affinity import affinity_faults, topology_spread_faults
@@ -39,6 +40,7 @@ from ganger.interpreting.admission.claims.checks import (
 from ganger.interpreting.admission.claims.volume_claims import claim_spec_faults
 from ganger.interpreting.admission.claims.volumes import volume_source_faults, volume_sources_of
 from ganger.interpreting.admission.taints import toleration_faults
+from ganger.interpreting.creation.pod_level import pod_level_defaults
 
 DEFAULT_GRACE_SECONDS = 30
 PREEMPTION_POLICIES = (PREEMPT_LOWER, "Never")
@@ -62,6 +64,17 @@ IMMUTABLE_SPEC_MESSAGE = (
 
 def set_defaults(pod: Pod) -> None:
     """Set the defaults that the API server sets before priority admission."""
+    set_template_defaults(pod)
+    spec = pod.ensured_spec
+    for container in _all_containers(spec):
+        _default_requests_to_limits(container.resources)
+    if spec.resources is not None:
+        for side, amounts in pod_level_defaults(spec.dump(), ClusterVersion()).items():
+            setattr(spec.resources, side, amounts)
+
+
+def set_template_defaults(pod: Pod) -> None:
+    """Set the defaults of a Pod except its resources, which a template has only as they were written."""
     spec = pod.ensured_spec
     if not spec.restart_policy:
         spec.restart_policy = "Always"
@@ -72,13 +85,11 @@ def set_defaults(pod: Pod) -> None:
     if spec.termination_grace_period_seconds is None:
         spec.termination_grace_period_seconds = DEFAULT_GRACE_SECONDS
     for container in _all_containers(spec):
-        _default_requests_to_limits(container.resources)
         for port in container.ports or ():
             if not port.protocol:
                 port.protocol = "TCP"
             if spec.host_network and port.host_port is None:
                 port.host_port = port.container_port
-    _default_pod_level_requests(spec)
     if (named := spec.workload_ref) is not None and spec.scheduling_group is None:
         reference = WorkloadRef(named.name or "", named.pod_group or "", named.pod_group_replica_key or "")
         spec.scheduling_group = PodSchedulingGroup(pod_group_name=reference.group_name)
@@ -118,31 +129,12 @@ def _without_limit_only_resources(limits: dict[str, str]) -> dict[str, str]:
     return {name: amount for name, amount in limits.items() if name not in resources.LIMIT_ONLY_RESOURCES}
 
 
-def _default_pod_level_requests(spec: PodSpec) -> None:
-    """Default Pod-level requests to their limits, except for resources that containers request."""
-    if spec.resources is None or not spec.resources.limits:
-        return
-    requested = {
-        name
-        for container in _all_containers(spec)
-        if container.resources is not None
-        for name in container.resources.requests or ()
-    }
-    defaults = {
-        name: amount
-        for name, amount in _without_limit_only_resources(spec.resources.limits).items()
-        if name not in requested
-    }
-    if defaults or spec.resources.requests:
-        spec.resources.requests = {**defaults, **(spec.resources.requests or {})}
-
-
 def _spec_faults(spec: PodSpec) -> Faults:
     yield from _pod_volume_faults(spec)
     yield from _pod_resource_claim_faults(spec)
     yield from _containers_faults(spec)
     if spec.resources is not None:
-        yield from resources.pod_level_faults("spec.resources", spec.resources)
+        yield from resources.pod_level_faults("spec.resources", spec.resources, spec.dump())
     if spec.restart_policy not in _RESTART_POLICIES:
         yield faults.not_supported("spec.restartPolicy", spec.restart_policy or "", _RESTART_POLICIES)
     yield from names.labels_faults("spec.nodeSelector", spec.node_selector)

@@ -3,14 +3,17 @@
 Source: Kubernetes 1.37, pkg/apis/core/validation and pkg/apis/core/helper.
 """
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from functools import lru_cache
 
 from ganger.domain.caches import cache_short_texts
 from ganger.domain.errors import FieldError
-from ganger.domain.kube.quantities import parse_quantity
+from ganger.domain.kube.quantities import parse_quantity, to_milli
+from ganger.domain.kube.resources import is_pod_level_resource
 from ganger.interpreting.admission import faults, names
 from ganger.interpreting.admission.api_types.core import ResourceRequirements
+from ganger.interpreting.creation.containers import Json, Side, declared_requests_or_limits
+from ganger.interpreting.creation.pod_level import container_sums, milli_to_quantity
 
 LIMIT_ONLY_RESOURCES = ("pids", "swap")
 """Resources of Kubernetes 1.38 that have a limit and no request."""
@@ -46,32 +49,60 @@ def requirements_faults(
     path: str, required: ResourceRequirements, also_limits: Collection[str] = ()
 ) -> Iterator[FieldError]:
     """Validate a container's resource limits, then its requests, each sorted by resource name."""
+    return _amount_faults(path, required, also_limits, _resource_name_faults)
+
+
+def _amount_faults(
+    path: str,
+    required: ResourceRequirements,
+    also_limits: Collection[str],
+    name_faults: Callable[[str, str], list[FieldError]],
+) -> Iterator[FieldError]:
     limits, requests = required.limits or {}, required.requests or {}
     for name in sorted(limits):
         at = f"{path}.limits[{name}]"
         if name not in also_limits:
-            yield from _resource_name_faults(at, name)
+            yield from name_faults(at, name)
         yield from _quantity_faults(at, name, limits[name])
     for name in sorted(requests):
         at = f"{path}.requests[{name}]"
-        yield from _resource_name_faults(at, name)
+        yield from name_faults(at, name)
         yield from _quantity_faults(at, name, requests[name])
         yield from _request_vs_limit_faults(path, name, requests[name], limits.get(name))
     if _requests_huge_pages_alone({*limits, *requests}):
         yield faults.forbidden(path, "HugePages require cpu or memory")
 
 
-def pod_level_faults(path: str, required: ResourceRequirements) -> Iterator[FieldError]:
-    limits, requests = required.limits or {}, required.requests or {}
-    for field, amounts in (("limits", limits), ("requests", requests)):
-        for name in sorted(amounts):
-            at = f"{path}.{field}[{name}]"
-            is_known = name in _POD_LEVEL_RESOURCES or (field == "limits" and name in LIMIT_ONLY_RESOURCES)
-            if not is_known and not name.startswith(_HUGE_PAGES):
-                yield faults.not_supported(at, name, _POD_LEVEL_RESOURCES)
-            yield from _quantity_faults(at, name, amounts[name])
-            if field == "requests" and name in limits:
-                yield from _request_vs_limit_faults(path, name, amounts[name], limits[name])
+def pod_level_faults(path: str, required: ResourceRequirements, spec: Json) -> Iterator[FieldError]:
+    """Validate the resources of a Pod itself, and compare them with those of the containers in `spec`."""
+    if isinstance(system := spec.get("os"), Mapping) and system.get("name") == "windows":
+        yield faults.forbidden(path, "may not be set for a windows pod")
+        return
+    if required.claims:
+        yield faults.forbidden(f"{path}.claims", "claims may not be set for Resources at pod-level")
+    yield from _amount_faults(path, required, LIMIT_ONLY_RESOURCES, _pod_level_name_faults)
+    yield from _below_sum_faults(path, spec, "requests", required.requests or {})
+    limits = required.limits or {}
+    huge_pages = {name: limit for name, limit in limits.items() if name.startswith(_HUGE_PAGES)}
+    yield from _below_sum_faults(path, spec, "limits", huge_pages)
+    for index, container in enumerate(spec.get("containers") or ()):
+        for name, own in sorted(declared_requests_or_limits(container, "limits").items()):
+            if name in limits and to_milli(own) > to_milli(limits[name]):
+                text = f"must be less than or equal to pod limits of {limits[name]}"
+                yield faults.invalid(f"{path}.containers[{index}][{name}].limits", own, text)
+
+
+def _pod_level_name_faults(path: str, name: str) -> list[FieldError]:
+    return [] if is_pod_level_resource(name) else [faults.not_supported(path, name, _POD_LEVEL_RESOURCES)]
+
+
+def _below_sum_faults(path: str, spec: Json, side: Side, amounts: Mapping[str, str]) -> Iterator[FieldError]:
+    for name, total in sorted(container_sums(spec, side).items()):
+        if name in amounts and to_milli(amounts[name]) < total:
+            text = f"must be greater than or equal to aggregate container {side} of "
+            yield faults.invalid(
+                f"{path}.{side}[{name}]", amounts[name], text + milli_to_quantity(name, total)
+            )
 
 
 def node_quantity_faults(path: str, amounts: Mapping[str, str] | None) -> Iterator[FieldError]:

@@ -28,24 +28,26 @@ def sum_requests_or_limits(spec: Json, side: Side) -> dict[str, int]:
 
     Overhead is added only to a limit that is set. Source: k8s.io/component-helpers, PodLimits.
     """
-
-    def with_amounts_as_requests(holder: Json) -> Json:
-        return {**holder, "resources": {"requests": declared_requests_or_limits(holder, side)}}
-
     names = dict.fromkeys(
         (name for each in (spec, *containers_of(spec)) for name in declared_requests_or_limits(each, side)), 0
     )
-    lists = {
-        field: [with_amounts_as_requests(each) for each in spec.get(field) or ()]
-        for field in CONTAINER_FIELDS
-    }
-    seen = {**with_amounts_as_requests(spec), **lists}
+    seen = with_side_as_requests(spec, side)
     if side == "limits":
         limited = effective_requests({**seen, "overhead": None})
         seen["overhead"] = {
             name: more for name, more in (spec.get("overhead") or {}).items() if name in limited
         }
     return names | effective_requests(seen)
+
+
+def with_side_as_requests(spec: Json, side: Side) -> dict[str, Any]:
+    """Return a Pod spec that requests the amounts of `side`, so that limits can be summed as requests are."""
+
+    def moved(holder: Json) -> Json:
+        return {**holder, "resources": {"requests": declared_requests_or_limits(holder, side)}}
+
+    lists = {field: [moved(each) for each in spec.get(field) or ()] for field in CONTAINER_FIELDS}
+    return {**moved(spec), **lists}
 
 
 def to_base_units(resource: str, quantity: str) -> int:

@@ -1,40 +1,45 @@
 """The defaults that the API server adds to the spec of a new Pod.
 
-Source: Kubernetes 1.34, SetDefaults_Pod and the admission plugins LimitRanger and RuntimeClass.
+Source: Kubernetes 1.37, SetDefaults_Pod and the admission plugins LimitRanger and RuntimeClass.
 """
 
 from collections.abc import Iterable, Iterator
 from copy import deepcopy
-from typing import Any
+from typing import Any, Final
 
-from ganger.domain.kube.resources import CPU, MEMORY, to_quantity
+from ganger.domain.kube.version_rules import ClusterVersion
 from ganger.interpreting.creation.containers import (
     SIDES,
     Json,
     Side,
     containers_of,
     declared_requests_or_limits,
-    sum_requests_or_limits,
 )
+from ganger.interpreting.creation.pod_level import pod_level_defaults
+
+_DEFAULT_VERSION: Final = ClusterVersion()
 
 
-def with_pod_defaults(spec: Json, limit_ranges: Iterable[Json], runtime_class: Json | None) -> dict[str, Any]:
-    """Return a copy of `spec` with the API server's defaults. Of two LimitRanges, the first wins."""
+def with_pod_defaults(
+    spec: Json,
+    limit_ranges: Iterable[Json],
+    runtime_class: Json | None,
+    version: ClusterVersion = _DEFAULT_VERSION,
+) -> dict[str, Any]:
+    """Return a copy of `spec` with the API server's defaults. Of two LimitRanges, the first wins.
+
+    Without a LimitRange, a Pod requests the same in each `version`.
+    """
     result = deepcopy(dict(spec))
     for container in containers_of(result):
         _fill_missing_resources(container, "requests", declared_requests_or_limits(container, "limits"))
-    if limits := declared_requests_or_limits(result, "limits"):
-        requested = sum_requests_or_limits({**result, "resources": None, "overhead": None}, "requests")
-        _fill_missing_resources(
-            result,
-            "requests",
-            {name: to_quantity(name, requested[name]) for name in (CPU, MEMORY) if name in requested},
-        )
-        _fill_missing_resources(result, "requests", limits)
+    if not version.defaults_pod_resources_last:
+        _fill_pod_level_resources(result, version)
     for limit_range in limit_ranges:
         for side in SIDES:
             for container in containers_of(result):
                 _fill_missing_resources(container, side, limit_range_defaults(limit_range, side))
+    _fill_pod_level_resources(result, version)  # older versions do it again when they read the stored Pod
     if runtime_class is not None:
         _apply_runtime_class(result, runtime_class)
     return result
@@ -55,6 +60,11 @@ def limit_range_defaults(limit_range: Json, side: Side) -> dict[str, str]:
         for field in weakest_first
         for name, quantity in (item.get(field) or {}).items()
     }
+
+
+def _fill_pod_level_resources(spec: dict[str, Any], version: ClusterVersion) -> None:
+    for side, amounts in pod_level_defaults(spec, version).items():
+        _fill_missing_resources(spec, side, amounts)
 
 
 def _fill_missing_resources(holder: dict[str, Any], side: Side, defaults: Json) -> None:

@@ -98,6 +98,7 @@
   faults:
   - 'spec.resources.requests: Invalid value: "2": must be less than or equal to cpu limit of 1'
   - 'spec.resources.requests[nvidia.com/gpu]: Unsupported value: "nvidia.com/gpu": supported values: "cpu", "hugepages-", "memory"'
+  - 'spec.resources.limits: Required value: Limit must be set for non overcommitable resources'
 
 - manifest: {apiVersion: v1, kind: Node, metadata: {name: n1}, status: {capacity: {pods: '1.5'}, allocatable: {nvidia.com/gpu: 500m}}}
   faults:

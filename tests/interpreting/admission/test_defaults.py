@@ -120,8 +120,8 @@ def test_requests_default_to_limits(requests: Any, limits: Any, expected: Manife
 @pytest.mark.parametrize(
     ("pod_level", "expected"),
     [
-        pytest.param({"limits": {"cpu": "2"}}, {"cpu": "2"}, id="like a container's"),
-        pytest.param({"limits": {"memory": "2Gi"}}, None, id="unless containers ask for it"),
+        pytest.param({"limits": {"cpu": "2"}}, {"cpu": "2", "memory": "1Gi"}, id="like a container's"),
+        pytest.param({"limits": {"memory": "2Gi"}}, {"memory": "1Gi"}, id="unless containers ask for it"),
     ],
 )
 def test_pod_level_requests_default_to_limits(pod_level: Manifest, expected: Manifest | None) -> None:

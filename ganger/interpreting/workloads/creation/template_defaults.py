@@ -29,4 +29,7 @@ def with_admission_defaults(state: State, namespace: str, template: Mapping[str,
     spec = template.get("spec") or {}
     runtime_class = find_manifest(state, RUNTIME_CLASS, spec.get("runtimeClassName") or "")
     limit_ranges = manifests_of_kind(state, LIMIT_RANGE, namespace)
-    return {**template, "spec": with_pod_defaults(spec, limit_ranges, runtime_class)}
+    return {
+        **template,
+        "spec": with_pod_defaults(spec, limit_ranges, runtime_class, state.kubernetes_version),
+    }

@@ -13,7 +13,7 @@ from ganger.interpreting.admission.api_types.core import Container, Pod, PodSpec
 from ganger.interpreting.admission.api_types.meta import LabelSelector, ObjectMeta
 from ganger.interpreting.admission.api_types.structs import Struct, json_field_name
 from ganger.interpreting.admission.claims.checks import Faults, items_with_paths, optional_name_faults
-from ganger.interpreting.admission.pods import containers_with_paths, pod_faults, set_defaults
+from ganger.interpreting.admission.pods import containers_with_paths, pod_faults, set_template_defaults
 
 _PULL_POLICIES = ("Always", "IfNotPresent", "Never")
 _DNS_POLICIES = ("ClusterFirstWithHostNet", "ClusterFirst", "Default", "None")
@@ -25,7 +25,7 @@ def pod_from_template(template: PodTemplateSpec | None) -> Pod:
     written = source.metadata or ObjectMeta()
     metadata = {"name": "a", "namespace": "a", "labels": written.labels, "annotations": written.annotations}
     pod = Pod.read({"metadata": metadata, "spec": (source.spec or PodSpec()).dump()})
-    set_defaults(pod)
+    set_template_defaults(pod)
     return pod
 
 

@@ -10,14 +10,16 @@ from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.quantities import to_milli
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.state.unread_claims import never_read_kinds
-from ganger.interpreting.admission.pods import pod_faults, set_defaults
+from ganger.interpreting.admission.pods import pod_faults, set_template_defaults
 from ganger.interpreting.admission.priority import NO_CLASS, SYSTEM_CLASSES
 from ganger.interpreting.creation.containers import Json, containers_of, declared_requests_or_limits
-from ganger.interpreting.creation.defaults import limit_range_defaults
+from ganger.interpreting.creation.defaults import limit_range_defaults, with_pod_defaults
+from ganger.interpreting.creation.pod_level import raised_to_cover_containers
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Remedy
 from ganger.interpreting.workloads.creation.missing_pods import MissingPods, decode_pod_spec
 from ganger.interpreting.workloads.creation.refusals import CreationRefusal
+from ganger.interpreting.workloads.creation.template_defaults import template_as_created
 from ganger.interpreting.workloads.jobs.controller_additions import find_long_set_name
 from ganger.interpreting.workloads.read_kinds.policies import (
     LIMIT_RANGE,
@@ -56,6 +58,8 @@ class InvalidTemplateCheck(TemplateCheck):
             return
         if defaults := list(_low_default_limit_objections(case, pods)):
             yield from defaults
+        elif uncovered := _uncovered_containers_objection(case, pods):
+            yield uncovered
         else:
             yield Objection(
                 (f"{faults[0].field} in its Pod template is invalid",),
@@ -76,7 +80,7 @@ class InvalidTemplateCheck(TemplateCheck):
 
 def _pod_spec_errors(spec: Json) -> list[FieldError]:
     pod = decode_pod_spec(spec)
-    set_defaults(pod)
+    set_template_defaults(pod)
     return [fault for fault in pod_faults(pod) if _VALIDATED_FIELDS.match(fault.field)]
 
 
@@ -100,6 +104,35 @@ def _low_default_limit_objections(case: Case, pods: MissingPods) -> Iterator[Obj
                     (_limit_equals_request_remedy(case, resource), delete_policy_remedy(ref)),
                     details=((f"{who} sets no {resource} limit of its own",),),
                 )
+
+
+def _uncovered_containers_objection(case: Case, pods: MissingPods) -> Objection | None:
+    """Object to requests or limits of the Pod itself that are below those of its containers."""
+    if not (raised := raised_to_cover_containers(pods.spec)):
+        return None
+
+    def raise_amounts(spec: dict[str, Any]) -> None:
+        created = template_as_created(case.state, case.ref.namespace, {"spec": spec})["spec"]
+        for (side, resource), least in raised_to_cover_containers(created).items():
+            spec["resources"][side] = {**declared_requests_or_limits(spec, side), resource: least}
+
+    (side, resource), least = next(iter(raised.items()))
+    own = declared_requests_or_limits(pods.spec, side)[resource]
+    field = f"spec.resources.{side}.{resource}"
+    cause = f"its Pod template is invalid: {field} is {own}, but its containers need {least}"
+    amounts = " and ".join(f"{each}.{name}: {amount}" for (each, name), amount in raised.items())
+    remedy = resubmit_remedy(case, f"with {amounts} in the Pod's spec.resources", raise_amounts)
+    details: list[Phrase] = [("the requests and limits of a Pod must cover those of its containers",)]
+    if (side, resource) not in raised_to_cover_containers(with_pod_defaults(pods.asked, (), None)):
+        details += (
+            (
+                Ref(LIMIT_RANGE.name, case.ref.namespace, each["metadata"]["name"]),
+                f" gives its containers a default for {resource}",
+            )
+            for each in case.objects(LIMIT_RANGE)
+            if resource in limit_range_defaults(each, "requests")
+        )
+    return Objection((cause,), (remedy,), details=tuple(details))
 
 
 def _limit_equals_request_remedy(case: Case, resource: str) -> Remedy:
