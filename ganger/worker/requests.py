@@ -166,14 +166,25 @@ class RequestBatcher:
     def _render_object(
         self, state: State, pending: _PendingRequest, outcome: RequestOutcome
     ) -> dict[str, Any] | None:
-        if outcome.object is None or pending.request.dry_run:
+        is_dry_run = pending.request.dry_run
+        if outcome.object is None or (is_dry_run and outcome.change == "created"):
             return outcome.object
         cluster, kind, key = self._cluster, outcome.kind.name, outcome.key
         now = cluster.clock.now()
-        if outcome.change == "terminating":
+        if outcome.change == "terminating" and not is_dry_run:
             return cluster.get_object(outcome.kind, key, state, now)
         record = visible_record_of(state, kind, key)
         if record is None:
-            return None
+            return outcome.object if is_dry_run else None
         count = pdb_statuses_of(state, kind, [key]).get(key)
-        return as_api_object(cluster.record_as_of(record, state, now), outcome.object, count)
+        shown = as_api_object(cluster.record_as_of(record, state, now), outcome.object, count)
+        return _with_computed_status(outcome.object, shown) if is_dry_run else shown
+
+
+def _with_computed_status(admitted: dict[str, Any], shown: dict[str, Any]) -> dict[str, Any]:
+    """Return the result of a dry run. The State does not have its changes, so it supplies only the status."""
+    if "status" not in shown:
+        return admitted
+    written = admitted.get("status") or {}
+    changeable = {name: written[name] for name in ("phase", "startTime") if name in written}
+    return {**admitted, "status": shown["status"] | changeable}

@@ -255,9 +255,5 @@ def rules_in_version(kind: kinds.Kind, version: ClusterVersion) -> KindRules[Any
             update_faults=groups.group_update_faults if version.has_beta_trees else rules.update_faults,
         )
     if kind is kinds.WORKLOAD:
-        return replace(
-            rules,
-            faults=partial(workloads.workload_faults, version=version),
-            update_faults=partial(workloads.workload_update_faults, is_elastic=version.has_beta_trees),
-        )
+        return replace(rules, faults=partial(workloads.workload_faults, version=version))
     return rules

@@ -70,16 +70,14 @@ def _basic_template_faults(path: str, parent: Parent) -> Iterator[FieldError]:
                 yield from _basic_template_faults(at, child)
 
 
-def workload_update_faults(
-    workload: Workload, old: Workload, *, is_elastic: bool = False
-) -> Iterator[FieldError]:
-    """All errors in an update: only `minCount` may change, and `minGroupCount` if `is_elastic`."""
+def workload_update_faults(workload: Workload, old: Workload) -> Iterator[FieldError]:
+    """All errors in an update: only `minCount` and `minGroupCount` may change."""
     spec, before = workload.ensured_spec, old.ensured_spec
     yield from meta.meta_update_faults(workload.meta, old.meta)
     yield from _cross_template_faults(spec)
     yield from _exactly_one_list_faults(spec)
     yield from immutable_faults("spec", spec, before, ("controller_ref",))
-    yield from _template_list_update_faults("spec", spec, before, is_elastic)
+    yield from _template_list_update_faults("spec", spec, before)
 
 
 def _cross_template_faults(spec: WorkloadSpec) -> Iterator[FieldError]:
@@ -237,9 +235,7 @@ def _template_faults(path: str, template: Template, version: ClusterVersion) -> 
         yield from _template_lists_faults(path, template, version)
 
 
-def _template_list_update_faults(
-    path: str, parent: Parent, old: Parent, is_elastic: bool
-) -> Iterator[FieldError]:
+def _template_list_update_faults(path: str, parent: Parent, old: Parent) -> Iterator[FieldError]:
     for (field, templates), (_, before) in zip(
         _child_templates_by_field(parent), _child_templates_by_field(old), strict=True
     ):
@@ -254,21 +250,14 @@ def _template_list_update_faults(
         elif not added:
             yield from duplicate_name_faults(at, templates)
             for index, template in enumerate(templates):
-                yield from _template_update_faults(
-                    f"{at}[{index}]", template, old_by_name[template.name], is_elastic
-                )
+                yield from _template_update_faults(f"{at}[{index}]", template, old_by_name[template.name])
 
 
-def _template_update_faults(
-    path: str, template: Template, old: Template, is_elastic: bool
-) -> Iterator[FieldError]:
-    if is_elastic or isinstance(template, PodGroupTemplate):
-        yield from policy_update_faults(
-            f"{path}.schedulingPolicy", template.scheduling_policy, old.scheduling_policy
-        )
-    else:
-        yield from immutable_faults(path, template, old, ("scheduling_policy",))
+def _template_update_faults(path: str, template: Template, old: Template) -> Iterator[FieldError]:
+    yield from policy_update_faults(
+        f"{path}.schedulingPolicy", template.scheduling_policy, old.scheduling_policy
+    )
     yield from immutable_faults(path, template, old, IMMUTABLE_AFTER_POLICY)
     if isinstance(template, CompositePodGroupTemplate):
         assert isinstance(old, CompositePodGroupTemplate)
-        yield from _template_list_update_faults(path, template, old, is_elastic)
+        yield from _template_list_update_faults(path, template, old)

@@ -134,6 +134,21 @@ def test_dry_run_patch_returns_the_result_without_storing_it(bound: Api) -> None
     assert bound.get(f"{NODES}/n") == before
 
 
+@pytest.mark.parametrize("path", OBJECTS)
+def test_dry_run_patch_answers_as_the_real_patch_does(bound: Api, path: str) -> None:
+    version = bound.get(path)["metadata"]["resourceVersion"]
+    tried = _patch(bound, path, MERGE_PATCH, NOTING[MERGE_PATCH], dryRun="All")
+    patched = _patch(bound, path, MERGE_PATCH, NOTING[MERGE_PATCH])
+    patched["metadata"]["resourceVersion"] = version
+    assert tried == patched
+
+
+def test_dry_run_patch_of_a_status_shows_the_new_phase(bound: Api) -> None:
+    tried = _patch(bound, f"{PODS}/p/status", MERGE_PATCH, {"status": {"phase": "Failed"}}, dryRun="All")
+    assert tried["status"]["phase"] == "Failed"
+    assert bound.get(f"{PODS}/p")["status"]["phase"] != "Failed"
+
+
 @pytest.mark.parametrize("method", ["PUT", "PATCH"])
 def test_removing_the_last_finalizer_deletes_a_terminating_object(api: Api, method: str) -> None:
     kept = pod("p") | {"metadata": {"name": "p", "finalizers": ["example.com/keep"]}}

@@ -39,13 +39,18 @@ def test_1_38_refuses_a_new_object_but_updates_an_object_of_1_37(manifest, field
     assert upgraded.apply(labelled).change == "configured"
 
 
-@pytest.mark.parametrize("build", [a_composite, workload_with_tree])
-def test_min_group_count_can_change_only_in_1_38_and_the_policy_cannot(build):
+@pytest.mark.parametrize(("build", "since"), [(a_composite, 38), (workload_with_tree, 37)])
+def test_min_group_count_can_change_since_a_version_and_the_policy_cannot(build, since):
     before, after = build(**gang_of_groups(2)), build(**gang_of_groups(1))
-    assert Objects(before, minor=38).apply(after).change == "configured"
-    for minor, refused in ((37, after), (38, build(**BASIC)), (38, build(**gang_of_groups(0)))):
+    assert Objects(before, minor=since).apply(after).change == "configured"
+    for refused in (build(**BASIC), build(**gang_of_groups(0))):
         with pytest.raises(Invalid, match="schedulingPolicy"):
-            Objects(before, minor=minor).apply(refused)
+            Objects(before, minor=since).apply(refused)
+
+
+def test_min_group_count_of_a_composite_is_immutable_in_1_37():
+    with pytest.raises(Invalid, match="schedulingPolicy"):
+        Objects(a_composite(**gang_of_groups(2)), minor=37).apply(a_composite(**gang_of_groups(1)))
 
 
 @pytest.mark.parametrize("name", ["system-cluster-critical", "system-node-critical"])

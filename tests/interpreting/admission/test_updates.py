@@ -182,13 +182,10 @@ class TestWorkloads:
         path = "spec.compositePodGroupTemplates[0].podGroupTemplates[0]"
         assert f"{path}{fault}" in faults_of(Objects(self.tree()), self.tree(**change))
 
-    def test_min_group_count_of_a_composite_template_is_immutable(self) -> None:
+    def test_min_group_count_of_a_composite_template_may_change(self) -> None:
         changed = self.tree()
         changed["spec"]["compositePodGroupTemplates"][0]["schedulingPolicy"] = {"gang": {"minGroupCount": 2}}
-        expected = (
-            "spec.compositePodGroupTemplates[0].schedulingPolicy: Invalid value: null: field is immutable"
-        )
-        assert faults_of(Objects(self.tree()), changed) == expected
+        assert Objects(self.tree()).apply(changed).change == "configured"
 
     def test_workload_controller_ref_is_immutable(self) -> None:
         owned = self.tree()
