@@ -10,6 +10,8 @@ from ganger.testing import manifests
 from support.commands.odd_input import ganger, no_settings
 from support.objects import gang_jobs as jobs
 from support.objects.gang_jobs import GANG, IN_RACK, WAYS, gang_jobs, nodes_in_racks, with_minimum
+from tests.why.checks.test_refused_objects import CLASSES, workload_of_parent
+from tests.why.checks.test_refused_objects import job as new_job
 
 URGENT = {"priorityClassName": "urgent"}
 ACCELERATOR = {"name": "a", "resourceClaimTemplateName": "accelerator"}
@@ -292,3 +294,21 @@ def test_a_gang_without_min_count_follows_a_partial_admission_by_kueue(block, st
     job["metadata"]["labels"] = {"kueue.x-k8s.io/queue-name": "all"}
     job["metadata"]["annotations"] = {"kueue.x-k8s.io/job-min-parallelism": "2"}
     assert submitted([*nodes_in_racks(2, 2, minor=38), *queues], [job])["starts"] is starts
+
+
+def test_of_two_new_jobs_on_one_template_only_the_first_starts_in_1_37():
+    both = [new_job(name, way="joins second") for name in "ab"]
+    answer = whatif([*nodes_in_racks(1, minor=37), workload_of_parent("shared")], both)
+    assert [each["starts"] for each in answer["submitted"]] == [True, False]
+
+
+def test_whatif_cannot_tell_for_a_job_that_never_preempts_if_no_group_shows_the_gate():
+    assert submitted([*nodes_in_racks(1, minor=37), *CLASSES], [new_job("a", "polite")])["starts"] is None
+
+
+@pytest.mark.parametrize(("minor", "starts"), [(36, False), (37, True)])
+def test_a_single_pod_gets_its_own_request_after_that_of_a_limit_range_since_1_37(minor, starts):
+    limits = [{"type": "Container", "defaultRequest": {"cpu": "100m"}}]
+    cluster = [*nodes_in_racks(1, minor=minor), jobs.manifest("v1", "LimitRange", {"limits": limits})]
+    spec = {"containers": [{"name": "main", "image": "app"}], "resources": {"limits": {"cpu": "64"}}}
+    assert submitted(cluster, [jobs.manifest("v1", "Pod", spec)])["starts"] is starts

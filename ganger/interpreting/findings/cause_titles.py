@@ -25,6 +25,7 @@ TITLES: Final = {
     "controller.notUnderstood": "ganger cannot interpret the job",
     "controller.note": "Started, with a remark",
     "controller.objectMissing": "Training runtime does not exist",
+    "controller.objectRefused": "Workload or PodGroup is rejected",
     "controller.ownerUnknown": "Owner of the Pods was not read",
     "controller.podsFailed": "Pods failed",
     "controller.podsNotMade": "Pods have not been created",

@@ -107,6 +107,7 @@ class Code:
     CONTROLLER_NOT_READY: Final = _declare("controller.notReady", Trait.AWAITS_PROGRAM)
     CONTROLLER_NOT_RESUMED: Final = "controller.notResumed"
     CONTROLLER_NOT_UNDERSTOOD: Final = "controller.notUnderstood"
+    CONTROLLER_OBJECT_REFUSED: Final = "controller.objectRefused"
     CONTROLLER_OWNER_UNKNOWN: Final = _declare("controller.ownerUnknown", Trait.PARTLY_READ)
     CONTROLLER_PODS_FAILED: Final = "controller.podsFailed"
     CONTROLLER_PODS_NOT_MADE: Final = _declare(

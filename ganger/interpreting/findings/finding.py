@@ -394,9 +394,10 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
 
     @property
     def leaves_placement_open(self) -> bool:
-        """Whether ganger cannot tell if the job gets its nodes, or passes the queue of its scheduler."""
+        """Whether ganger cannot tell if the job gets its Pods and nodes, or passes its scheduler's queue."""
         is_unknown = self.status is Effect.UNKNOWN and not self.is_about_unread
-        return is_unknown and (self.stage is Stage.SCHEDULING or self.code == Code.QUEUE_NOT_JUDGED)
+        may_lack_pods = self.code in (Code.QUEUE_NOT_JUDGED, Code.CONTROLLER_OBJECT_REFUSED)
+        return is_unknown and (self.stage is Stage.SCHEDULING or may_lack_pods)
 
     @property
     def is_about_capacity(self) -> bool:

@@ -23,6 +23,7 @@ _CHECKS: Final[dict[Stage, tuple[str, ...]]] = {
         "not_understood.MissingTemplateSourceCheck",
         "circular_wait.PodCreationCycleCheck",
         "operator_status.SchedulingBlockedConditionCheck",
+        "refused_objects.RefusedObjectCheck",
         "operator_status.OperatorStatusCheck",
         "operator_status.GenericControllerFaultCheck",
         "operator_status.ControllerWarningEventCheck",

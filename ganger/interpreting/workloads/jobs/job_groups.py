@@ -87,7 +87,7 @@ def _new_objects(
             "workloadName": _workload_name(owner, facts, slot.request),
             "templateName": _template_name(facts, slot.request),
         }
-        spec = {"workloadRef": made_from, **_group_terms(request, size)}
+        spec = {"workloadRef": made_from, **group_terms(request, size)}
         yield _manifest(POD_GROUP, _group_name(owner, facts, slot), metadata, spec)
 
 
@@ -104,14 +104,14 @@ def _workload_spec(owner: Mapping[str, Any], facts: JobFacts, indexes: Iterable[
     templates = []
     for index in indexes:
         request = facts.groups[index]
-        terms = _group_terms(request, _needed_size(request, facts))
+        terms = group_terms(request, _needed_size(request, facts))
         templates.append({"name": _template_name(facts, index), **terms})
     api_group = owner["apiVersion"].rpartition("/")[0]
     controller = {"apiGroup": api_group, "kind": owner["kind"], "name": owner["name"]}
     return {"controllerRef": controller, "podGroupTemplates": templates}
 
 
-def _group_terms(request: GroupRequest, size: int) -> _Manifest:
+def group_terms(request: GroupRequest, size: int) -> _Manifest:
     policy = {"gang": {"minCount": request.min_count or size or 1}} if request.is_gang else {"basic": {}}
     return {"schedulingPolicy": policy, **deepcopy(request.terms)}
 

@@ -53,6 +53,8 @@ JOB_SPEC: Final = fields(
 
 
 DEFAULT_BACKOFF_LIMIT: Final = 6
+TEMPLATE_SUFFIX: Final = "-pgt-0"
+"""Follows the name of a Job in the name of its PodGroup's template."""
 _SUCCEEDED: Final = ("Complete", "SuccessCriteriaMet")
 _FAILED: Final = ("Failed", "FailureTarget")
 EXCLUSIVE_JOBS: Final = "alpha.jobset.sigs.k8s.io/exclusive-topology"
@@ -117,13 +119,16 @@ def job_pod_naming(name: str, *, is_indexed: bool) -> PodNaming:
 
 def _with_groups(facts: JobFacts, job: ManifestSection, name: str, owner: tuple[str, str] | None) -> JobFacts:
     """Add the group that a Job, or a template of Jobs, asks for. `owner` is the Job's controller."""
-    groups = read_request_of_job(job.at("spec"), f"{name}-pgt-0", facts.roles[0], is_owned=owner is not None)
+    groups = read_request_of_job(
+        job.at("spec"), name + TEMPLATE_SUFFIX, facts.roles[0], is_owned=owner is not None
+    )
     is_stated = job.at("spec", "scheduling", "schedulingPolicy", "gang").fields.get("minCount") is not None
     minimum = groups[0].min_count if groups and is_stated else None
     return facts._replace(groups=groups, minimum=minimum, joins=read_joined_workload(job, owner))
 
 
-def _controller_of(job: ManifestSection) -> tuple[str, str] | None:
+def controller_of(job: ManifestSection) -> tuple[str, str] | None:
+    """Return the kind and name of an object's controller."""
     owners = (
         each for each in job.at("metadata").items_of("ownerReferences") if each.path_if_true("controller")
     )
@@ -246,7 +251,7 @@ class BatchJobReader(JobReader):
             safe_evictions=0 if manager else _count_safe_evictions(spec, status),
         )
         whole = ManifestSection(manifest)
-        return _with_groups(facts, whole, name, _controller_of(whole))
+        return _with_groups(facts, whole, name, controller_of(whole))
 
     def kueue_webhook_errors(self, manifest: Mapping[str, Any], queue: str) -> Iterator[FieldError]:
         least = ManifestSection(manifest).at("metadata", "annotations").text(MIN_PARALLELISM)
