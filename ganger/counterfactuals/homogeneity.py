@@ -2,6 +2,8 @@
 
 from collections.abc import Callable, Iterable, Iterator
 
+from msgspec.structs import replace
+
 from ganger.counterfactuals.node_labels import label_nodes_remedy
 from ganger.counterfactuals.search_context import SearchContext, manifest_subject
 from ganger.counterfactuals.trials import Prover
@@ -16,6 +18,7 @@ from ganger.domain.scheduling.homogeneity import (
 )
 from ganger.explaining.members_that_differ import bound_pods_by_domain, differing_groups, differing_pods
 from ganger.explaining.topology_domains import domain_noun
+from ganger.interpreting.admission.priority import NO_CLASS
 from ganger.interpreting.findings.edits import DeleteObject, Manifest, RecreateObjects, Rewrite
 from ganger.interpreting.findings.finding import RECREATE, Fix, Remedy
 
@@ -94,9 +97,18 @@ def _remedies_to_match_root_group(context: SearchContext) -> Iterator[Remedy]:
     if groups:
         yield from _recreate_groups_remedies(context, root, groups)
         return
+    root = _with_policy_of_its_class(context, root)
     pods = differing_pods(context.state, root, context.waiting_pods)
     if pods:
         yield _recreate_pods_remedy(context, root, pods)
+
+
+def _with_policy_of_its_class(context: SearchContext, root: Group) -> Group:
+    """Fill in a missing preemption policy, since the remedy gives Pods the PriorityClass of `root`."""
+    if not root.lacks_preemption_policy:
+        return root
+    facts = context.state.priority_classes.get(_priority_class_name_of(context, root) or "", NO_CLASS)
+    return replace(root, preemption_policy=facts.preemption_policy, lacks_preemption_policy=False)
 
 
 def _recreate_pods_remedy(context: SearchContext, root: Group, pods: list[Pod]) -> Remedy:

@@ -5,8 +5,12 @@ from pathlib import Path
 
 import pytest
 
+from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.cycle import decide
+from ganger.domain.kube.kinds import kind_named
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
+from ganger.testing.manifests import priority_class
+from ganger.why.question import why
 from support.objects.worlds import a_composite, a_group, a_node, a_pod
 from support.paths import DATA
 from support.running.observed import added, observed
@@ -96,6 +100,17 @@ def test_why_compares_the_policies_of_the_pods_with_each_other(ganger):
     answer = ganger("why", "podgroup/g", "-f", file).unwrapped
     assert "but other members have" in answer
     assert "PodGroup g has" not in answer
+
+
+@pytest.mark.parametrize(("policies", "odd"), [((NEVER, LOWER), "g-1"), ((LOWER, NEVER), "g-0")])
+def test_the_remedy_recreates_the_pod_that_differs_from_the_class_of_its_group(folder, policies, odd):
+    polite = priority_class("polite", 100, NEVER)
+    group = a_group(priority=100, priorityClassName="polite")
+    with observed(folder, added(polite, *stored(node("n1"), group, *members(*policies)))) as cluster:
+        cluster.append(decide(cluster.state, cluster.state.at).payloads, actor="scheduler")
+        told = why(cluster, kind_named("podgroup"), "default/g", budget=SearchBudget(None))
+    texts = [each.change for each in told.would_help if each.proved]
+    assert any(f"Pod {odd} with priorityClassName polite" in each for each in texts), texts
 
 
 @pytest.mark.parametrize(("feature", "spec"), NEEDS)
