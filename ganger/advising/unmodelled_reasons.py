@@ -22,6 +22,7 @@ from ganger.domain.nodes.plugins.claims import (
     volume_restrictions,
     volume_zone,
 )
+from ganger.domain.nodes.plugins.node_declared_features import NodeDeclaredFeatures
 from ganger.domain.nodes.plugins.registry import NODE_FILTERS
 from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
@@ -43,8 +44,11 @@ _LATE_PLUGIN_FAILURE = re.compile(r'running (?:Reserve|Permit|PreBind|Bind) plug
 _EXTENDER_FAILURE = re.compile(r"\bextender\b|^(?:Post|Failed) .*https?://", re.IGNORECASE)
 """The call of a scheduler extender has failed."""
 
+_FEATURES_REASON = NodeDeclaredFeatures.reason
+"""ganger can check it only if the log shows the features, which older records do not."""
+
 _JUDGED_PREFIXES = (
-    *(plugin.reason.removesuffix("(s)") for plugin in NODE_FILTERS),
+    *(plugin.reason.removesuffix("(s)") for plugin in NODE_FILTERS if plugin.reason != _FEATURES_REASON),
     *(plugin.conflict for plugin in NODE_FILTERS if plugin.conflict),
     node_ports.REASON,
     pod_topology_spread.REASON,
@@ -109,6 +113,10 @@ def unmodelled_reasons_for_pods(
         judged += _VOLUME_REASONS
     if unread.isdisjoint(DEVICE_KINDS) and any(needs_devices(state, pod) for pod in pods):
         judged += _DEVICE_REASONS
+    if any(pod.spec.shape.features for pod in pods) and all(
+        state.nodes.facts(name).features is not None for name in state.node_records
+    ):
+        judged.append(_FEATURES_REASON)
     return tuple(
         reason
         for reason in unmodelled_reasons(messages)
@@ -157,6 +165,7 @@ def sanitized_reasons(message: str, pods: Sequence[Pod]) -> list[str]:
     requested = {name for spec in {pod.spec for pod in pods} for name, _ in spec.shape.requests}
     phrases = {
         *_JUDGED_PREFIXES,
+        _FEATURES_REASON,
         *_VOLUME_REASONS,
         *_DEVICE_REASONS,
         *_KINDS_BY_REASON,

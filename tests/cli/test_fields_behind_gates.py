@@ -13,7 +13,7 @@ from ganger.testing.manifests import priority_class
 from ganger.why.question import why
 from support.objects.worlds import a_composite, a_group, a_node, a_pod
 from support.paths import DATA
-from support.running.observed import added, observed
+from support.running.observed import added, observed, refused
 
 NEVER, LOWER = "Never", "PreemptLowerPriority"
 RESTART_ALL = "RestartAllContainersOnContainerExits"
@@ -135,6 +135,16 @@ def test_why_names_the_feature_also_in_a_redacted_log(ganger, feature, spec, is_
         assert ("scheduling.features" in answer, f"lacks the feature {feature}" in answer) == (
             not is_declared,
         ) * 2
+
+
+@pytest.mark.parametrize(
+    ("spec", "verdict"),
+    [({"containers": [RESTARTING]}, "(ganger agrees)"), ({}, "ganger cannot confirm")],
+    ids=["the rule was recorded", "it was not"],
+)
+def test_why_judges_the_schedulers_reason_only_if_it_sees_the_need(ganger, spec, verdict):
+    pod = refused(a_pod(**spec), "0/1 nodes are available: 1 node(s) didn't match Pod's required features.")
+    assert verdict in ganger("why", "pod/p", "-f", saved("dump.json", node("n1"), pod)).unwrapped
 
 
 def test_a_waiting_pod_is_tried_again_when_a_node_gains_its_feature(ganger):
