@@ -7,12 +7,13 @@ from ganger.store.log import EventLog
 from support.native_gangs.differences import differences
 from support.native_gangs.recorded_play import RecordedPlay
 from support.native_gangs.recordings import read_recording
-from support.native_gangs.situations import SITUATIONS
+from support.native_gangs.situations import POLICIES, SITUATIONS
 
 
+@pytest.mark.parametrize("policy", POLICIES)
 @pytest.mark.parametrize("situation", SITUATIONS, ids=str)
-def test_ganger_leaves_what_kube_scheduler_left(situation, sqlite_store):
-    play = RecordedPlay(EventLog(sqlite_store, "recorded"), "kube-scheduler")
+def test_ganger_leaves_what_kube_scheduler_left(situation, policy, sqlite_store):
+    play = RecordedPlay(EventLog(sqlite_store, "recorded"), policy)
     for step, recorded in zip(situation.steps(), read_recording(situation), strict=True):
         assert step.name == recorded.step
         found = differences(recorded.left, play.take(step, recorded))

@@ -13,7 +13,7 @@ from support.commands.serving import GANGER
 from support.native_gangs.differences import differences, differences_between_runs
 from support.native_gangs.real_play import RealPlay, kube_scheduler
 from support.native_gangs.recordings import read_recording, write_recording
-from support.native_gangs.situations import SITUATIONS
+from support.native_gangs.situations import POLICIES, SITUATIONS
 from support.real_cluster.cluster import shared_cluster
 
 pytestmark = needs_pod_groups
@@ -31,12 +31,15 @@ def test_ganger_leaves_what_kube_scheduler_leaves(situation, tmp_path_factory, p
         else:
             rests = _follow(play, situation, read_recording(situation), differences_between_runs)
 
-    store = str(tmp_path_factory.mktemp("store") / "ganger.db")
-    with (
-        empty_cluster(tmp_path_factory.mktemp("ganger")) as cluster,
-        RealPlay(cluster, partial(cluster.ganger, store, "--policy", "kube-scheduler")) as play,
-    ):
-        _follow(play, situation, rests, differences)
+    for policy in POLICIES:
+        with empty_cluster(tmp_path_factory.mktemp(f"ganger-{policy}")) as cluster:
+            _check_ganger(cluster, policy, situation, rests)
+
+
+def _check_ganger(cluster, policy, situation, of_kube_scheduler):
+    store = str(cluster.folder / "ganger.db")
+    with RealPlay(cluster, partial(cluster.ganger, store, "--policy", policy)) as play:
+        _follow(play, situation, of_kube_scheduler, differences)
     assert "Traceback" not in cluster.notes()
     assert "cannot write" not in cluster.notes()
     replay = subprocess.run([GANGER, "--store", store, "replay"], capture_output=True, text=True, check=False)

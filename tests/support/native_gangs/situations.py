@@ -19,6 +19,8 @@ from ganger.testing.manifests import (
 from support.api_servers.real_api_server import Gates
 
 SCHEDULER = "ganger"
+POLICIES = ("kube-scheduler", "gpu")
+"""The situations leave ganger's policies no choice in which they would differ."""
 RACK = "example.com/rack"
 
 
