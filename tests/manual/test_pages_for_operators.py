@@ -19,7 +19,7 @@ import pytest
 
 from ganger.testing.manifests import node
 from manual.test_commands_on_pages import COMMAND_AND_OUTPUT
-from support.api_servers.real_api_server import needs_assets
+from support.api_servers.real_api_server import needs_assets, needs_pod_groups
 from support.api_servers.scripted_api_server import write_kubeconfig
 from support.api_servers.shared_planes import shared_api_server
 from support.commands.deployed import arguments
@@ -70,7 +70,7 @@ class Terminal(ExitStack):
             if " rollout status " in command:
                 self._start_deployments()
             elif command.endswith("&"):
-                self._start(shlex.split(command)[1:-1])
+                self.start(shlex.split(command)[1:-1])
             elif command in ("kill $!", "kill %1"):
                 self._stop(self._started.pop(-1 if command == "kill $!" else 0))
             elif command.startswith("export "):
@@ -121,9 +121,9 @@ class Terminal(ExitStack):
             words = shlex.join(arguments(spec["containers"][0], self._folder))
             for old, new in (("0.0.0.0", "127.0.0.1"), ("8471", 0), ("8470", self._port)):
                 words = words.replace(f"={old}", f"={new}")
-            self._start(shlex.split(words.replace("$(NAMESPACE)", "ganger")), KUBECONFIG=str(kubeconfig))
+            self.start(shlex.split(words.replace("$(NAMESPACE)", "ganger")), KUBECONFIG=str(kubeconfig))
 
-    def _start(self, words, **variables):
+    def start(self, words, **variables):
         process = Forked([GANGER, *words], cwd=self._folder, env=self._environment | variables)
         self.callback(self.enter_context(process).kill)
         self._started.append(process)
@@ -175,6 +175,17 @@ def test_schedule_page_leads_from_a_trial_to_a_running_gang_and_uninstalls(tmp_p
         terminal.follow("With Helm")
         terminal.follow("Delete the scheduler's Lease")
         assert "ganger" not in terminal.run(LIST_RIGHTS_AND_LEASES)
+
+
+@needs_pod_groups
+def test_schedule_page_starts_a_native_gang_with_the_one_gate_that_it_names(tmp_path):
+    with (
+        shared_api_server(tmp_path, controllers="job") as server,
+        Terminal("schedule.md", tmp_path, server) as terminal,
+    ):
+        terminal.add_node("gpu-1", gpus=4)
+        terminal.start(["--store", "gangs.db", "schedule"])
+        terminal.follow("With a native PodGroup")
 
 
 @needs_assets
