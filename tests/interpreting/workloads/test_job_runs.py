@@ -78,6 +78,14 @@ def test_a_gang_that_is_scaled_up_waits_if_its_minimum_grows_too(minimum, waited
     assert length_of(each for each in life.periods if each.is_wait) == waited * MINUTE
 
 
+def test_a_gang_that_has_run_does_not_wait_for_the_pods_that_the_log_lacks():
+    job = PartLife(created=0, is_group=False, is_top=True, pods=3)
+    demand = demand_of([job, PartLife(created=0, is_group=True, needs=3)], 0)
+    pods = [pod(name, 0, 1, 9, has_succeeded=True) for name in "ab"]
+    life = job_life(pods, [demand], created=0, ran=MINUTE)
+    assert [run[:2] for run in life.runs()] == [(MINUTE, 9 * MINUTE)]
+
+
 def test_an_index_decides_which_member_a_replacement_continues():
     pods = [pod("a", 0, 1, 5, index="0"), pod("b", 0, 1, 6, index="1"), pod("c", 7, index="1")]
     assert [[each.name for each in member] for member in members_of(pods)] == [["a"], ["b", "c"]]

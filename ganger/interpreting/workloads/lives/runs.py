@@ -395,7 +395,8 @@ class _Sweep:
         if self.started is not None and not demand.has_minimum:
             # With more completions than Pods at once, each success calls for a further Pod.
             needed = min(needed + succeeded if demand.needs else needed, self._most_done)
-        return max(needed, demand.gang_needs, 1)
+        has_gang_grown = demand.gang_needs > self._first_size
+        return max(needed, demand.gang_needs if has_gang_grown else 1)
 
     def _activity_between_runs(self, demand: DatedDemand, *, has_nodes: bool) -> Activity:
         active, bound, running, *_ = self._counts
