@@ -20,6 +20,7 @@ from ganger.interpreting.workloads.jobs.job_view import view_of
 from ganger.interpreting.workloads.jobs.manifests import ManifestSection
 from ganger.interpreting.workloads.jobs.pods_of_jobs import manifest_name, qualified_kind
 from ganger.interpreting.workloads.jobs.registry import readers_in
+from ganger.interpreting.workloads.read_kinds.policies import LIMIT_RANGE
 from ganger.interpreting.workloads.read_scope import has_listed_all, is_redacted, lacks_other_namespaces
 from ganger.interpreting.workloads.trimming.declaration import ReadKind
 from ganger.interpreting.workloads.undeclared_kinds import is_job_kind
@@ -78,8 +79,11 @@ def apply_to_fork(
             is_running=_is_running_job(cluster, manifest),
         )
     _validate_namespaces(cluster.state, named)
-    named = [_with_server_defaults(cluster, each) for each in named]
-    applied = list(_apply_each(cluster, named, accepted))
+    # LimitRanges come first, since they give defaults to the Pods among the other manifests.
+    limit_ranges = [each for each in named if qualified_kind(each) == LIMIT_RANGE.name]
+    applied = list(_apply_each(cluster, limit_ranges, accepted))
+    others = [_with_server_defaults(cluster, each) for each in named if each not in limit_ranges]
+    applied += _apply_each(cluster, others, accepted)
     return [
         check_cluster_serves(cluster.state, manifest, outcome, is_accepted=_subject_of(manifest) in accepted)
         for manifest, outcome in applied

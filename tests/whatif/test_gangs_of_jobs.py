@@ -10,7 +10,7 @@ from ganger.testing import manifests
 from support.commands.odd_input import ganger, no_settings
 from support.objects import gang_jobs as jobs
 from support.objects.gang_jobs import GANG, IN_RACK, WAYS, gang_jobs, nodes_in_racks, with_minimum
-from tests.why.checks.test_refused_objects import CLASSES, workload_of_parent
+from tests.why.checks.test_refused_objects import CLASSES, first_on_template, workload_of_parent
 from tests.why.checks.test_refused_objects import job as new_job
 
 URGENT = {"priorityClassName": "urgent"}
@@ -306,9 +306,22 @@ def test_whatif_cannot_tell_for_a_job_that_never_preempts_if_no_group_shows_the_
     assert submitted([*nodes_in_racks(1, minor=37), *CLASSES], [new_job("a", "polite")])["starts"] is None
 
 
+@pytest.mark.parametrize("is_new", [False, True], ids=["in the cluster", "submitted too"])
 @pytest.mark.parametrize(("minor", "starts"), [(36, False), (37, True)])
-def test_a_single_pod_gets_its_own_request_after_that_of_a_limit_range_since_1_37(minor, starts):
+def test_a_single_pod_gets_its_own_request_after_that_of_a_limit_range_since_1_37(minor, starts, is_new):
     limits = [{"type": "Container", "defaultRequest": {"cpu": "100m"}}]
-    cluster = [*nodes_in_racks(1, minor=minor), jobs.manifest("v1", "LimitRange", {"limits": limits})]
     spec = {"containers": [{"name": "main", "image": "app"}], "resources": {"limits": {"cpu": "64"}}}
-    assert submitted(cluster, [jobs.manifest("v1", "Pod", spec)])["starts"] is starts
+    cluster, change = nodes_in_racks(1, minor=minor), [jobs.manifest("v1", "Pod", spec)]
+    (change if is_new else cluster).append(jobs.manifest("v1", "LimitRange", {"limits": limits}))
+    assert submitted(cluster, change)["starts"] is starts
+
+
+@pytest.mark.parametrize(("priority_class", "starts"), [("high", True), ("system-cluster-critical", False)])
+def test_the_group_of_the_first_job_of_a_cron_job_is_validated(priority_class, starts):
+    workload = workload_of_parent("train", priority_class)
+    workload["spec"]["controllerRef"] |= {"apiGroup": "batch", "kind": "CronJob"}
+    made = new_job("train", priority_class, "joins")
+    template = {"metadata": {"annotations": made["metadata"]["annotations"]}, "spec": made["spec"]}
+    cron_job = jobs.manifest("batch/v1", "CronJob", {"schedule": "0 * * * *", "jobTemplate": template})
+    cluster = [*nodes_in_racks(1, minor=37), *CLASSES, *first_on_template(), workload]
+    assert submitted(cluster, [cron_job])["starts"] is starts

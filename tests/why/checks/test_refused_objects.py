@@ -213,3 +213,10 @@ def test_the_remedies_let_the_job_start(asked, remedy):
 def test_the_proposed_name_is_accepted(name):
     proposed = why(job(name), forks=20).would_help[0].change.rpartition("such as ")[2]
     assert REFUSED not in dict(codes(why(job(proposed))))
+
+
+@pytest.mark.parametrize(("prefix", "proposed"), [("a.b-", "a-b-"), ("x" * 53, "x" * 52)])
+def test_a_job_with_a_generated_name_is_told_to_change_its_prefix(prefix, proposed):
+    asked = job(f"{prefix}7d4bq")
+    asked["metadata"]["generateName"] = prefix
+    assert why(asked, forks=20).would_help[0].change.endswith(f"generateName, such as {proposed}")

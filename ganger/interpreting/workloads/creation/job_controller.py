@@ -28,6 +28,20 @@ def is_new_job(job: Mapping[str, Any]) -> bool:
     return not (status.text("startTime") or has_counted_pods or was_suspended)
 
 
+def job_of_cron_job(cron_job: Mapping[str, Any]) -> _Manifest:
+    """Return a Job that a CronJob would create, under the CronJob's own name."""
+    metadata = cron_job["metadata"]
+    owner = {"kind": cron_job["kind"], "name": metadata["name"], "controller": True}
+    return {
+        "metadata": {
+            "name": metadata["name"],
+            "namespace": metadata["namespace"],
+            "ownerReferences": [owner],
+        },
+        "spec": ManifestSection(cron_job).at("spec", "jobTemplate", "spec").fields,
+    }
+
+
 def group_request_of(job: Mapping[str, Any], facts: JobFacts, version: ClusterVersion) -> GroupRequest | None:
     """Return the group that a Job gets if the feature gate WorkloadWithJob is on; None if it gets none."""
     whole = ManifestSection(job)

@@ -1,6 +1,6 @@
 """The API server refuses an object that a job's controller must create before the job's Pods."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
@@ -21,11 +21,12 @@ from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.interpreting.workloads.creation.job_controller import (
     group_request_of,
     is_new_job,
+    job_of_cron_job,
     objects_for_request,
 )
 from ganger.interpreting.workloads.creation.made_objects import RefusedObject, first_refused_object
 from ganger.interpreting.workloads.jobs.reader import GROUP_TEMPLATE, GroupRequest, JobFacts, JobPart
-from ganger.interpreting.workloads.jobs.readers.batch import TEMPLATE_SUFFIX, BatchJobReader
+from ganger.interpreting.workloads.jobs.readers.batch import TEMPLATE_SUFFIX, BatchJobReader, CronJobReader
 from ganger.why.case.case import Case
 from ganger.why.case.job_controller import (
     MadeForJob,
@@ -35,7 +36,7 @@ from ganger.why.case.job_controller import (
 )
 from ganger.why.case.job_edits import delete_jobs_remedy, template_edits
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.job_parts import unfinished_job_objects
+from ganger.why.checks.common.job_parts import metadata_of, unfinished_job_objects
 from ganger.worker.batch import Batch
 
 _LONGEST_NAME: Final = 63 - len(TEMPLATE_SUFFIX)
@@ -47,6 +48,7 @@ class _NewJob(NamedTuple):
     """A Job that needs a group. `sibling` is another Job's group from the same template."""
 
     part: JobPart
+    manifest: Mapping[str, Any]
     facts: JobFacts
     request: GroupRequest
     sibling: MadeForJob | None
@@ -82,15 +84,21 @@ class RefusedObjectCheck(Check):
 
 def _new_jobs(case: Case) -> Iterator[_NewJob]:
     for part, facts in unfinished_job_objects(case):
-        if not isinstance(part.reader, BatchJobReader) or part.manifest is None:
+        manifest = _job_of(case, part, facts)
+        if manifest is None or not is_new_job(manifest) or _has_pods(case, part):
             continue
-        if not is_new_job(part.manifest) or _has_pods(case, part):
-            continue
-        request = group_request_of(part.manifest, facts, case.state.kubernetes_version)
+        request = group_request_of(manifest, facts, case.state.kubernetes_version)
         if request is not None:
             made = objects_made_for_jobs(case) if request.workload else ()
             siblings = (each for each in made if each.source == (request.workload, request.name))
-            yield _NewJob(part, facts, request, next(siblings, None))
+            yield _NewJob(part, manifest, facts, request, next(siblings, None))
+
+
+def _job_of(case: Case, part: JobPart, facts: JobFacts) -> Mapping[str, Any] | None:
+    """Return a Job itself, or the first Job of a CronJob if that gets a group."""
+    if isinstance(part.reader, CronJobReader) and part.manifest is not None:
+        return job_of_cron_job(part.manifest) if facts.groups and len(case.job.parts) == 1 else None
+    return part.manifest if isinstance(part.reader, BatchJobReader) else None
 
 
 def _has_pods(case: Case, part: JobPart) -> bool:
@@ -120,8 +128,7 @@ def _finding_for(case: Case, job: _NewJob) -> Finding | None:
 
 def _refused_object(case: Case, job: _NewJob, *, with_policy: bool) -> RefusedObject | None:
     """`with_policy` says whether the API server gives a PodGroup the default `preemptionPolicy`."""
-    assert job.part.manifest is not None
-    made = objects_for_request(job.part.manifest, job.request, job.sibling and job.sibling.ref.name)
+    made = objects_for_request(job.manifest, job.request, job.sibling and job.sibling.ref.name)
     group = made[-1]["spec"]
     if _class_of(case, job) is None:  # another check knows whether it is missing, or was not read
         group.pop("priorityClassName", None)
@@ -191,26 +198,23 @@ def _cause_of(case: Case, job: _NewJob, refused: RefusedObject) -> _Cause:
 def _unusable_name(case: Case, job: _NewJob) -> _Cause:
     ref, top = job.part.ref, case.job.parts[0].ref
     fault = "contains a dot" if "." in ref.name else f"is longer than {_LONGEST_NAME} characters"
-    suffix_length = max(len(ref.name) - len(top.name), 0)
-    valid = top.name.replace(".", "-")[: _LONGEST_NAME - suffix_length].rstrip("-")
+    prefix = metadata_of(case.job.parts[0]).get("generateName") or ""
+    is_generated = bool(prefix) and top.name.startswith(prefix)
+    written = prefix if is_generated else top.name
+    suffix_length = max(len(ref.name) - len(written), 0)
+    valid = written.replace(".", "-")[: _LONGEST_NAME - suffix_length]
+    other = f"generateName, such as {valid}" if is_generated else f"name, such as {valid.rstrip('-')}"
     rule = (
         "the Job controller names a template of the Workload after the Job, "
         f"which works only without dots and up to {_LONGEST_NAME} characters"
     )
     rename = Remedy(
         kind=Fix.CHANGE_TEMPLATE,
-        phrase=("submit ", top, f" under another name, such as {valid}"),
+        phrase=("submit ", top, f" under another {other}"),
         subjects=(top.subject,),
     )
     name: Phrase = ("its name",) if ref == top else ("the name of ", ref)
-    return _Cause(
-        (
-            *name,
-            f" {fault}, which makes its Workload invalid",
-        ),
-        (rule,),
-        (rename,),
-    )
+    return _Cause((*name, f" {fault}, which makes its Workload invalid"), (rule,), (rename,))
 
 
 def _system_priority(case: Case, job: _NewJob, facts: PriorityClassFacts) -> _Cause:
@@ -232,8 +236,9 @@ def _never_preempts(case: Case, job: _NewJob, facts: PriorityClassFacts) -> _Cau
             " with that schedulingGroup in its Pod template and without spec.scheduling",
         ),
     )
+    which = "" if job.request.terms.get("priorityClassName") else "the default "
     return _Cause(
-        (named, " never preempts, which makes its PodGroup invalid"),
+        (which, named, " never preempts, which makes its PodGroup invalid"),
         (f"the Job controller leaves its preemptionPolicy at {PREEMPT_LOWER}, and both must agree",),
         (_other_class_remedy(case, job, facts), own_group),
     )
@@ -296,8 +301,9 @@ def _taken_template(case: Case, job: _NewJob, sibling: MadeForJob) -> _Cause:
     other = case.for_other_job(sibling.job).job
     gone = [DeleteObject("Pod", pod.key) for pod in other.pods]
     delete = delete_jobs_remedy([other], [*gone, DeleteObject(POD_GROUP.name, sibling.ref.key)])
+    is_own_job = job.part is case.job.parts[0] and isinstance(job.part.reader, BatchJobReader)
     return _Cause(
         (sibling.job, f" already has the PodGroup of template {job.request.name} in ", workload),
         ("before Kubernetes 1.38, a template serves one Job, until that Job is deleted",),
-        (own_template, delete, alone) if job.part is case.job.parts[0] else (own_template, delete),
+        (own_template, delete, alone) if is_own_job else (own_template, delete),
     )
