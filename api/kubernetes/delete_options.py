@@ -13,12 +13,13 @@ from ganger.api.errors import bad_value_error
 from ganger.api.kubernetes.listing import OWNER_UIDS, Lister, Selection
 from ganger.api.served_cluster import ServedCluster
 from ganger.api.url_parameters import DRY_RUN_HELP, MAX_INT64
-from ganger.domain.errors import BadRequest
+from ganger.domain.errors import BadRequest, Conflict
 from ganger.domain.kube.kinds import KINDS, Kind
 from ganger.interpreting.admission import faults
 from ganger.interpreting.admission.label_selectors import SelectorRequirement
 
 _POLICIES: Final = ("Foreground", "Background", "Orphan")
+_ONLY_IF_CORRUPT: Final = "ignoreStoreReadErrorWithClusterBreakingPotential"
 _OPTIONS: Final = Kind(
     name="DeleteOptions", group="meta.k8s.io", versions=("v1",), plural="deleteoptions", short=()
 )
@@ -38,6 +39,9 @@ class DeleteQuery(BaseModel):
     )
     orphan_dependents: bool | None = Field(None, alias="orphanDependents", description="as `Orphan`")
     uid: str | None = Field(None, description="a precondition: the object's uid")
+    only_if_corrupt: bool | None = Field(
+        None, alias=_ONLY_IF_CORRUPT, description="refused, since it deletes only a corrupt object"
+    )
 
 
 class DeleteOneQuery(DeleteQuery):
@@ -63,6 +67,7 @@ class DeleteOptions(msgspec.Struct, frozen=True, rename="camel"):
     dry_run: list[str] = []
     propagation_policy: str | None = None
     orphan_dependents: bool | None = None
+    only_if_corrupt: bool | None = msgspec.field(default=None, name=_ONLY_IF_CORRUPT)
 
     @property
     def policy(self) -> str:
@@ -75,8 +80,10 @@ class DeleteOptions(msgspec.Struct, frozen=True, rename="camel"):
 
 
 def parse_delete_options(body: Mapping[str, Any] | None, query: DeleteQuery) -> DeleteOptions:
-    """Combine the options in the body with those in the URL. Raises BadRequest and Invalid."""
+    """Combine the options in the body with those in the URL. Raises BadRequest, Conflict and Invalid."""
     given = _options_from_body(body or {})
+    if query.only_if_corrupt or given.only_if_corrupt:
+        raise Conflict(f"{_ONLY_IF_CORRUPT} deletes only a corrupt object, and this server has none")
     version = query.resource_version if isinstance(query, DeleteOneQuery) else None
     options = DeleteOptions(
         grace_period_seconds=_either(

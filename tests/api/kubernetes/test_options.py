@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from support.api_servers.real_api_server import needs_assets
+from support.api_servers.real_api_server import has_pod_groups, needs_assets
 from support.api_servers.shared_planes import shared_api_server
 from support.objects.build import group, node, pod
 from support.running.api_world import CORE, GROUPS, NODES, PODS, Api
@@ -151,6 +151,16 @@ def test_request_whose_answer_is_not_accepted_changes_nothing(api: Api, accept) 
     assert api.get(PODS)["items"] == created
 
 
+ONLY_IF_CORRUPT = "ignoreStoreReadErrorWithClusterBreakingPotential"
+
+
+@pytest.mark.parametrize("place", ["params", "json"])
+def test_a_delete_of_a_corrupt_object_leaves_an_intact_one(api: Api, place) -> None:
+    created = api.post(NODES, node("a"))
+    assert api.refused("DELETE", f"{NODES}/a", **{place: {ONLY_IF_CORRUPT: True}})[:2] == (409, "Conflict")
+    assert api.get(NODES)["items"] == created
+
+
 ACCEPTS = [
     "",
     "text/html",
@@ -177,7 +187,7 @@ REQUESTS = [
             "orphanDependents=false",
             "uid=another",
             "resourceVersion=99999",
-            "ignoreStoreReadErrorWithClusterBreakingPotential=true",
+            f"{ONLY_IF_CORRUPT}={str(has_pod_groups()).lower()}",  # before 1.37, the server ignores it
         )
     ),
 ]
