@@ -5,8 +5,10 @@ import json
 import pytest
 
 from ganger.api.pages.lists import list_gangs
+from ganger.audit.periods.turns import WaitTurns
 from ganger.domain import events as ev
 from ganger.domain.kube.kinds import POD_GROUP
+from ganger.history.change_ranges import ChangeRanges
 from ganger.history.changes import ChangeReader
 from support.commands.cli_world import Ganger
 from tests.schedule.test_gang_terms import RACK, REQUIRED, Gang
@@ -78,3 +80,13 @@ def test_terms_outlast_a_change_of_the_object_and_end_with_their_cause(sqlite_st
     history = ask("history", "podgroup/g")
     assert "went from a minCount of 4 to 3" in history
     assert "with its own minimum again" in history
+
+
+def test_a_wait_turns_when_the_terms_of_its_gang_change(sqlite_store):
+    world = Gang("native", gpus=0)
+    world.see(*world.pods("p", annotations={REQUIRED: RACK}))
+    cluster = stored_cluster(world, sqlite_store)
+    of_group = [each for each in cluster.log.read() if each.type.startswith("PodGroup")]
+    turns = WaitTurns("default", of_group, ChangeRanges(cluster, cluster.position))
+    with_terms = cluster.state.groups["default/g"].manifest
+    assert with_terms in [each.position for each in turns.edits_between(0, cluster.position)]

@@ -17,6 +17,7 @@ from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.node_selectors import Requirement, equals_requirement, selects_labels
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.objects import SchedulingSpec
+from ganger.domain.state.group_terms import scheduled_manifest
 from ganger.domain.state.stored_manifests import SpecCache, read_pod
 from ganger.history.change_ranges import ChangeRanges
 from ganger.history.followed_pods import decode_in_order
@@ -138,8 +139,8 @@ class _JobShape:
                 return payload.group is not None and (payload.node, payload.deletion) != (None, None)
             case ev.PodDeleted() | ev.PodEvicted():
                 return payload.group is not None
-            case ev.Added(object=manifest) | ev.Updated(object=msgspec.Raw() as manifest):
-                return self._set_spec(ev.kind_of(payload), payload.key, manifest)
+            case ev.Added() | ev.Updated(object=msgspec.Raw()):
+                return self._set_spec(ev.kind_of(payload), payload.key, scheduled_manifest(payload))
             case ev.ObjectObserved():
                 return self._set_spec(payload.kind, payload.key, payload.object)
             case _:
