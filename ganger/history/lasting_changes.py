@@ -17,6 +17,7 @@ from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.taints import CORDON_KEY, NOT_READY_TAINTS
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.objects import COMPOSITE, POD_GROUP
+from ganger.domain.state.snapshots.codec import decode_state
 from ganger.history.gaps import gaps_between
 from ganger.history.recent_versions import RecentVersions, Version
 from ganger.history.routine_changes import (
@@ -49,7 +50,6 @@ from ganger.interpreting.findings.changes import (
 )
 from ganger.interpreting.findings.edits import Manifest
 from ganger.interpreting.workloads.kind_traits import candidate_kinds, traits_of
-from ganger.worker.folded_log import first_state
 
 _RESOURCES: Final = frozenset(each.resource for each in (kinds.POD, *candidate_kinds().values()))
 _GANG: Final = ("spec", "schedulingPolicy", "gang")
@@ -193,8 +193,8 @@ def _configurations(week: RecentVersions) -> Iterator[Version]:
     events = [EVENT_READER.decode_event(each.type, each.line) for each in logged]
     if events and events[0].position > 1 and week.state.observed is None:
         events.insert(0, Event(0, 0, SchedulerConfigured()))
-    if events and week.log.position_before_start():
-        start = first_state(week.log)
+    if events and (beginning := week.log.read_start()) is not None:
+        start = decode_state(beginning.state.state)  # `first_state` would also read the objects' manifests
         events = [Event(0, 0, start.config), *(each for each in events if each.position > start.position)]
     for event in events:
         assert isinstance(event.payload, SchedulerConfigured)

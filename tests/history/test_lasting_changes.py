@@ -194,6 +194,20 @@ def test_simulated_cluster_has_changes_of_a_minimum_and_of_the_configuration(sql
     ]
 
 
+def test_configuration_at_a_prune_is_found_without_the_manifests_of_pods(sqlite_store, monkeypatch):
+    cluster = Cluster.open(sqlite_store, "default", clock=VirtualClock(DAY_US))
+    cluster.configure(configuration(podMaxBackoffSeconds=20))
+    cluster.apply([pod("p")])
+    cluster.configure(configuration(podMaxBackoffSeconds=30))
+    prune(cluster, cluster.position - 1)
+    manifest = cluster.state.pods["default/p"].manifest
+    scan = Mock(wraps=cluster.log.scan_positions)
+    monkeypatch.setattr(cluster.log, "scan_positions", scan)
+
+    assert values(cluster) == [(20, 30)]
+    assert all(manifest not in call.args[0] for call in scan.call_args_list)
+
+
 def test_events_of_pods_are_not_read(sqlite_store):
     record = ChangingCluster(sqlite_store, node("n"))
     record.put(node("n", cpu="4"))
