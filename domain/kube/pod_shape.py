@@ -143,6 +143,8 @@ def _images(spec: Mapping[str, Any]) -> Iterator[str]:
         match volume:
             case {"image": {"reference": str(reference)}}:
                 yield reference
+            case _:
+                pass
 
 
 def _host_ports(spec: Mapping[str, Any]) -> Iterator[HostPort]:

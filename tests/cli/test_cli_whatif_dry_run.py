@@ -14,7 +14,7 @@ from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.dry_run import DryRunSender
 from ganger.sources.api_server.opening import resolve_cluster_access
 from ganger.sources.http_client.transport import Transport
-from support.api_servers.real_api_server import ASSETS, needs_assets, wait_until
+from support.api_servers.real_api_server import ASSETS, has_pod_groups, needs_assets, wait_until
 from support.api_servers.shared_planes import shared_api_server
 from support.objects.build import node
 
@@ -256,6 +256,7 @@ def test_a_kind_that_is_not_installed_is_refused_without_a_dry_run_too(ask, plan
 
 
 @needs_assets
+@pytest.mark.skipif(has_pod_groups(), reason="this control plane has PodGroups")
 def test_gangs_that_kubernetes_1_34_lacks_are_refused_without_a_dry_run_too(ask, plane):
     policy = {"schedulingPolicy": {"gang": {"minCount": 1}}}
     for given in (
