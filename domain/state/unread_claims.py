@@ -22,6 +22,8 @@ from ganger.domain.nodes.plugins.claims.claim_cycle import Claimant, PluginText
 from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.volumes.facts import VolumeClaimFacts
+lazy from ganger.domain.nodes.plugins.claims.dynamic_resources import DynamicResources
+lazy from ganger.domain.nodes.plugins.claims.volume_binding import VolumeBinding
 
 
 def claims_that_can_be_evaluated(state: State, pod: Pod) -> Claimant:
@@ -44,11 +46,11 @@ def claims_that_can_be_evaluated(state: State, pod: Pod) -> Claimant:
 def _unread_kind_refusal(state: State, pod: Pod) -> PluginText | None:
     """Return the refusal of a Pod whose volumes or devices ganger cannot choose from what it has read."""
     if kind := next(unread_volume_kinds(state, pod), None):
-        return PluginText("VolumeBinding", unread_claims_text(kind.resource))
+        return PluginText(VolumeBinding.name, unread_claims_text(kind.resource))
     kind = next(unread_device_kinds(state, pod), None)
     if kind is None and pod.spec.entries and not _is_listed(state, RESOURCE_CLAIM):
         kind = RESOURCE_CLAIM  # the claims of any namespace can have taken a device
-    return None if kind is None else PluginText("DynamicResources", unread_claims_text(kind.resource))
+    return None if kind is None else PluginText(DynamicResources.name, unread_claims_text(kind.resource))
 
 
 def unread_volume_kinds(state: State, pod: Pod) -> Iterator[Kind]:
