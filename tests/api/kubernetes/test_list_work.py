@@ -55,9 +55,9 @@ def read_manifests(api: Api, monkeypatch: pytest.MonkeyPatch) -> list[int]:
     positions: list[int] = []
     read = api.served.cluster.manifests_at
 
-    def note_and_read(wanted: Collection[int]) -> Any:
+    def note_and_read(wanted: Collection[int], *how: Any) -> Any:
         positions.extend(wanted)
-        return read(wanted)
+        return read(wanted, *how)
 
     monkeypatch.setattr(api.served.cluster, "manifests_at", note_and_read)
     return positions
