@@ -4,20 +4,33 @@
 """
 
 from collections.abc import Mapping
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 import msgspec
-from sqlalchemy import Connection, insert, select
+from sqlalchemy import Connection, bindparam, insert, select
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.events.hash_chain import GENESIS, chained_hash
 from ganger.store.beginnings import LogStart
 from ganger.store.chain import LogHead
+from ganger.store.databases.queries import fetch_row, fetch_value
 from ganger.store.releases import BEGINNING_RELEASES, Requirement, beginning_feature
 from ganger.store.requirement_rows import add_requirements
 from ganger.store.tables import beginnings, origins, streams
 
-_WITH_STREAMS = beginnings.join(streams, streams.c.id == beginnings.c.stream_id)
+_CARRIED: Final = (
+    select(beginnings.c.carried)
+    .join(streams, streams.c.id == beginnings.c.stream_id)
+    .where(streams.c.name == bindparam("stream"))
+)
+_START: Final = _CARRIED.with_only_columns(
+    *beginnings.c["position", "chain_hash", "at_us", "line", "start_hash", "line_hash"]
+)
+_ORIGIN: Final = (
+    select(origins.c.parent, origins.c.position, origins.c.hash)
+    .join(streams, streams.c.id == origins.c.stream_id)
+    .where(streams.c.name == bindparam("stream"))
+)
 
 
 class StoredStart(NamedTuple):
@@ -30,12 +43,11 @@ class StoredStart(NamedTuple):
 
 def read_log_start(connection: Connection, stream: str) -> StoredStart | None:
     """Return where `stream` starts, unchecked; None if it starts at position 1."""
-    query = select(beginnings).select_from(_WITH_STREAMS).where(streams.c.name == stream)
-    row = connection.execute(query).one_or_none()
+    row = fetch_row(connection, _START, stream=stream)
     if row is None:
         return None
-    start = LogStart(LogHead(row.position, row.chain_hash, row.at_us), row.line)
-    return StoredStart(start, row.start_hash, row.line_hash)
+    *head, line, start_hash, line_hash = row
+    return StoredStart(LogStart(LogHead._make(head), line), start_hash, line_hash)
 
 
 def read_carried_event_checksums(connection: Connection, stream: str) -> dict[int, int] | None:
@@ -43,8 +55,7 @@ def read_carried_event_checksums(connection: Connection, stream: str) -> dict[in
 
     Any other event before the start of the log is about to be deleted. Raises CorruptLog.
     """
-    query = select(beginnings.c.carried).select_from(_WITH_STREAMS).where(streams.c.name == stream)
-    listed = connection.scalar(query)
+    listed = fetch_value(connection, _CARRIED, stream=stream)
     try:
         return None if listed is None else msgspec.msgpack.decode(listed, type=dict[int, int])
     except msgspec.DecodeError as error:
@@ -87,12 +98,7 @@ class ForkOrigin(NamedTuple):
 
 def read_fork_origin(connection: Connection, stream: str) -> ForkOrigin | None:
     """The origin of `stream`; None if it is not a fork."""
-    query = (
-        select(origins.c.parent, origins.c.position, origins.c.hash)
-        .join(streams, streams.c.id == origins.c.stream_id)
-        .where(streams.c.name == stream)
-    )
-    row = connection.execute(query).one_or_none()
+    row = fetch_row(connection, _ORIGIN, stream=stream)
     return None if row is None else ForkOrigin._make(row)
 
 

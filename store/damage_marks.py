@@ -5,8 +5,9 @@ from typing import Final, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
-from sqlalchemy import Connection, select, update
+from sqlalchemy import Connection, bindparam, select, update
 
+from ganger.store.databases.queries import fetch_row
 from ganger.store.errors import describe_harmful_damage, describe_harmless_damage
 from ganger.store.tables import streams
 
@@ -68,6 +69,7 @@ class DamageMark(NamedTuple):
 
 _MAX_NAMED: Final = 3
 _MARKS: Final = select(streams.c.name, streams.c.damage, streams.c.found_damage, streams.c.removed_damage)
+_MARK: Final = _MARKS.where(streams.c.name == bindparam("stream"))
 
 
 def join_adjacent(damage: Iterable[Damage]) -> tuple[Damage, ...]:
@@ -85,7 +87,7 @@ def join_adjacent(damage: Iterable[Damage]) -> tuple[Damage, ...]:
 
 
 def read_mark(connection: Connection, stream: str) -> DamageMark:
-    row = connection.execute(_MARKS.where(streams.c.name == stream)).one_or_none()
+    row = fetch_row(connection, _MARK, stream=stream)
     return DamageMark() if row is None else _decode_mark(*row[1:])
 
 

@@ -81,10 +81,14 @@ class Store:
         return self.backend.engine
 
     @contextmanager
-    def read_transaction(self) -> Iterator[Connection]:
-        """Open a read transaction that sees a consistent snapshot. Raises StoreError."""
+    def read_transaction(self, *, own_connection: bool = False) -> Iterator[Connection]:
+        """Open a read transaction that sees a consistent snapshot. Raises StoreError.
+
+        Its connection may serve another thread afterwards. An `own_connection` is closed instead.
+        """
         given = self._frozen or self._shared_by_thread.get(threading.get_ident())
-        transaction = self.backend.reader.begin() if given is None else nullcontext(given)
+        begin = self.backend.reader.begin if own_connection else self.backend.read_transaction
+        transaction = begin() if given is None else nullcontext(given)
         with self.translated_errors, transaction as connection:
             if given is None:
                 self.require_not_upgraded(connection)
@@ -125,7 +129,7 @@ class Store:
 
         Writers do not wait for it. But the database cannot reuse the space of deleted rows until it ends.
         """
-        with self.read_transaction() as connection:
+        with self.read_transaction(own_connection=True) as connection:  # the view may outlive the block
             if connection.dialect.name == "postgresql":  # the reader may wait for a slow pipe
                 connection.exec_driver_sql("SET LOCAL idle_in_transaction_session_timeout = '1h'")
             view = copy(self)

@@ -8,8 +8,10 @@ from typing import Final
 
 from sqlalchemy import select
 
+from ganger.store.databases.queries import fetch_rows
 from ganger.store.engine import Store
 from ganger.store.errors import StoreUnavailable
+from ganger.store.stream_reader import STREAM_ID
 from ganger.store.tables import streams
 
 CHECK_INTERVAL_S: Final = 5.0
@@ -68,7 +70,7 @@ class HealthChecker:
 
 def check_readable(store: Store) -> None:
     with store.read_transaction() as connection:
-        connection.execute(select(streams.c.id).where(streams.c.id == 0))
+        fetch_rows(connection, STREAM_ID, stream="")
 
 
 def check_writable(store: Store) -> None:

@@ -20,8 +20,10 @@ import zstandard
 from sqlalchemy import Connection, delete, insert, select
 
 from ganger.store.brief_lock import lock_stream_briefly
+from ganger.store.databases.queries import fetch_value
 from ganger.store.log import EventLog
 from ganger.store.snapshots import ZSTD_LEVEL
+from ganger.store.stream_reader import STREAM_ID
 from ganger.store.tables import beginnings, events, streams
 from ganger.store.tables import report_checkpoints as checkpoints
 from ganger.store.tables import report_jobs as jobs
@@ -193,7 +195,7 @@ def _block_number(body: bytes) -> int:
 
 
 def _stream_id(connection: Connection, log: EventLog) -> int:
-    return connection.scalar(select(streams.c.id).where(streams.c.name == log.stream)) or 0
+    return fetch_value(connection, STREAM_ID, stream=log.stream) or 0
 
 
 def _write_blocks(connection: Connection, stream_id: int, blocks: Mapping[JobBlock, bytes]) -> None:

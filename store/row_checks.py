@@ -5,10 +5,10 @@ time are those of the line. Nearly all rows pass a quick test of that. The other
 damaged, or follow a damaged hash, or are older than the log's start, where the chain has gaps.
 """
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable
 from functools import cached_property, lru_cache, partial
 from hashlib import sha256
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 from sqlalchemy import Connection, ScalarSelect, exists, select
@@ -19,12 +19,10 @@ from ganger.domain.events.hash_chain import GENESIS, chained_hash
 from ganger.store.beginning_rows import read_carried_event_checksums
 from ganger.store.beginnings import event_checksum
 from ganger.store.chain import WRONG_HASH, CheckedEvent, StoredEvent, require_columns_of_line
+from ganger.store.databases.queries import Row
 from ganger.store.errors import MISSING_EVENT, DamagedEvent
 from ganger.store.retention.stored_lines import decompress_line
 from ganger.store.tables import beginnings, events, streams
-
-Row = Sequence[Any]
-"""The fields of a StoredEvent as the database's driver returns them. SQLite allows any type in any column."""
 
 _earlier: Final = events.alias("earlier")
 HASH_BEFORE: Final = (

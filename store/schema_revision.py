@@ -13,6 +13,7 @@ lazy from alembic import command
 lazy from alembic.config import Config
 lazy from alembic.script import ScriptDirectory
 
+from ganger.store.databases.queries import fetch_value
 from ganger.store.errors import NotAStore, SchemaNewer
 from ganger.store.releases import THIS_RELEASE, Requirement, schema_feature
 from ganger.store.requirement_rows import read_requirements
@@ -23,7 +24,7 @@ REVISION: Final = "0014"
 """The newest migration; a test compares it with what Alembic finds."""
 
 _SCRIPTS = Path(__file__).resolve().parent.parent / "migrations"
-_versions = table(VERSION_TABLE, column("version_num"))
+_STORED_REVISION = select(table(VERSION_TABLE, column("version_num")))
 _UPGRADE_LOCK = 0x67616E676572  # "ganger"
 
 
@@ -47,7 +48,8 @@ def current_revision(connection: Connection, where: str) -> str | None:
 
 def read_version_table(connection: Connection) -> str | None:
     """Return the revision in Alembic's version table, which must exist."""
-    return connection.execute(select(_versions.c.version_num)).scalar()
+    revision: str | None = fetch_value(connection, _STORED_REVISION)
+    return revision
 
 
 class StoreVersion(NamedTuple):

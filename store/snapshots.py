@@ -14,19 +14,50 @@ So any past state costs a fold of little more than `spacing` events, and a long 
 
 import hashlib
 from collections.abc import Callable
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 import zstandard
-from sqlalchemy import Connection, Row, Select, and_, delete, func, insert, select
+from sqlalchemy import Connection, and_, bindparam, delete, func, insert, select
 
 from ganger.store.damage_marks import read_mark
+from ganger.store.databases.queries import fetch_row, fetch_rows, fetch_value
 from ganger.store.engine import Store
 from ganger.store.errors import StoreError
-from ganger.store.tables import beginnings, events, snapshots, streams
+from ganger.store.stream_reader import STREAM_ID
+from ganger.store.tables import beginnings, events, snapshots
 
 ZSTD_LEVEL: Final = 1
 """The fastest level of zstd; snapshots compress well at any."""
+
+_BEGINS: Final = select(beginnings.c.position).where(beginnings.c.stream_id == bindparam("stream_id"))
+_POSITIONS: Final = (
+    select(snapshots.c.position)
+    .where(snapshots.c.stream_id == bindparam("stream_id"))
+    # A pruned log begins with a State of its own. No fold can go on from a snapshot before that.
+    .where(snapshots.c.position > func.coalesce(_BEGINS.scalar_subquery(), 0))
+    .order_by(snapshots.c.position.desc())
+)
+_POSITIONS_UNTIL: Final = _POSITIONS.where(snapshots.c.position <= bindparam("until"))
+_SNAPSHOT: Final = (
+    select(snapshots.c.format, snapshots.c.digest, snapshots.c.chain_hash, snapshots.c.body, events.c.hash)
+    .outerjoin_from(
+        snapshots,
+        events,
+        and_(events.c.stream_id == snapshots.c.stream_id, events.c.position == snapshots.c.position),
+    )
+    .where(snapshots.c.stream_id == bindparam("stream_id"), snapshots.c.position == bindparam("position"))
+)
+
+
+class _StoredSnapshot(NamedTuple):
+    """The row of a snapshot, and the log's `hash` at its position; None if that event is gone."""
+
+    format: int
+    digest: bytes
+    chain_hash: bytes
+    body: bytes
+    hash: bytes | None
 
 
 class Snapshot(msgspec.Struct, frozen=True):
@@ -99,7 +130,8 @@ class Snapshots:
                 return LoadedSnapshot(None)
             snapshot = None
             for position in self._positions(connection, stream_id, at_or_before):
-                row = connection.execute(_snapshot_query(stream_id, position)).one()
+                row = _read_snapshot(connection, stream_id, position)
+                assert row is not None
                 fault = self._find_why_invalid(row)
                 if fault is None:
                     body = zstandard.ZstdDecompressor().decompress(row.body)
@@ -126,7 +158,7 @@ class Snapshots:
             stream_id = self._stream_id(connection)
             row = None
             if stream_id is not None:
-                row = connection.execute(_snapshot_query(stream_id, position)).one_or_none()
+                row = _read_snapshot(connection, stream_id, position)
         if row is None:
             return None, "it was deleted"
         if row.format != self._format:
@@ -147,7 +179,7 @@ class Snapshots:
                 stream_id = self._stream_id(connection)
                 if stream_id is None:  # the cluster was deleted meanwhile
                     continue
-                row = connection.execute(_snapshot_query(stream_id, position)).one_or_none()
+                row = _read_snapshot(connection, stream_id, position)
             if row is not None and self._find_why_invalid(row) is not None:
                 with self._store.write_transaction() as connection:
                     self._delete(connection, stream_id, [position])
@@ -170,19 +202,17 @@ class Snapshots:
         return note
 
     def _stream_id(self, connection: Connection) -> int | None:
-        return connection.execute(select(streams.c.id).where(streams.c.name == self._stream)).scalar()
+        found: int | None = fetch_value(connection, STREAM_ID, stream=self._stream)
+        return found
 
     def _positions(self, connection: Connection, stream_id: int, at_or_before: int | None) -> list[int]:
-        # A pruned log begins with a State of its own. No fold can go on from a snapshot before that.
-        begins = select(beginnings.c.position).where(beginnings.c.stream_id == stream_id).scalar_subquery()
-        query = select(snapshots.c.position).where(
-            snapshots.c.stream_id == stream_id, snapshots.c.position > func.coalesce(begins, 0)
-        )
-        if at_or_before is not None:
-            query = query.where(snapshots.c.position <= at_or_before)
-        return list(connection.execute(query.order_by(snapshots.c.position.desc())).scalars())
+        if at_or_before is None:
+            rows = fetch_rows(connection, _POSITIONS, stream_id=stream_id)
+        else:
+            rows = fetch_rows(connection, _POSITIONS_UNTIL, stream_id=stream_id, until=at_or_before)
+        return [position for (position,) in rows]
 
-    def _find_why_invalid(self, row: Row[int, bytes, bytes, bytes, bytes]) -> str | None:
+    def _find_why_invalid(self, row: _StoredSnapshot) -> str | None:
         """Return the reason why a stored snapshot is unusable; None if it is valid."""
         if row.format != self._format:
             return f"it has format {row.format}, not {self._format}"
@@ -221,13 +251,6 @@ class Snapshots:
         return []
 
 
-def _snapshot_query(stream_id: int, position: int) -> Select[int, bytes, bytes, bytes, bytes]:
-    """Build the query for a snapshot and the log's hash at its position (NULL if that event is gone)."""
-    same = and_(events.c.stream_id == snapshots.c.stream_id, events.c.position == snapshots.c.position)
-    return (
-        select(
-            snapshots.c.format, snapshots.c.digest, snapshots.c.chain_hash, snapshots.c.body, events.c.hash
-        )
-        .join_from(snapshots, events, same, isouter=True)
-        .where(snapshots.c.stream_id == stream_id, snapshots.c.position == position)
-    )
+def _read_snapshot(connection: Connection, stream_id: int, position: int) -> _StoredSnapshot | None:
+    row = fetch_row(connection, _SNAPSHOT, stream_id=stream_id, position=position)
+    return None if row is None else _StoredSnapshot._make(row)

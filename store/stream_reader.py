@@ -7,7 +7,7 @@ from itertools import chain
 from operator import attrgetter, itemgetter
 from typing import Any, Final, NamedTuple
 
-from sqlalchemy import ColumnElement, Connection, Executable, Select, and_, bindparam, case, func, select
+from sqlalchemy import ColumnElement, Connection, Select, and_, bindparam, case, func, select
 
 from ganger.store.beginning_rows import (
     StoredStart,
@@ -17,14 +17,15 @@ from ganger.store.beginning_rows import (
 )
 from ganger.store.chain import EMPTY_HEAD, CheckedEvent, LogHead, StoredEvent
 from ganger.store.damage_marks import DamageMark, read_mark
+from ganger.store.databases.queries import Row, fetch_row, fetch_rows, fetch_value
 from ganger.store.errors import MISSING_EVENT, DamagedEvent
 from ganger.store.page_size import PAGE_BYTES, take_page
 from ganger.store.retention.stored_lines import HEADER_BYTES, plain_size
-from ganger.store.row_checks import HASH_BEFORE, Row, RowChecker
+from ganger.store.row_checks import HASH_BEFORE, RowChecker
 from ganger.store.rows import IdempotentAppend
 from ganger.store.tables import beginnings, events, idempotency, objects, recorder_pages, streams, subjects
 
-# Frequent statements are built once, so SQLAlchemy computes their cache keys once.
+# Frequent statements are built once, so they are compiled once.
 _SHORT_LINE: Final = case((func.length(events.c.line) <= bindparam("longest"), events.c.line))
 """PostgreSQL's driver loads all rows of a query at once. So a query for a page leaves out the long lines."""
 _EVENTS = select(events.c.position, events.c.type, events.c.at_us, _SHORT_LINE, events.c.hash).where(
@@ -56,8 +57,8 @@ class EventPage(NamedTuple):
 class _PageQueries(NamedTuple):
     """Queries for a page of events that are not adjacent in the log, oldest or newest first."""
 
-    forward: Executable
-    backward: Executable
+    forward: Select[*tuple[Any, ...]]
+    backward: Select[*tuple[Any, ...]]
 
 
 def _page_queries(query: Select[*tuple[Any, ...]], position: ColumnElement[int]) -> _PageQueries:
@@ -105,6 +106,13 @@ _BOUNDS = (
 _HEAD = select(streams.c.id, streams.c.position, streams.c.hash, streams.c.at_us).where(
     streams.c.name == bindparam("stream")
 )
+STREAM_ID: Final = _HEAD.with_only_columns(streams.c.id)
+_LAST_COMMIT_TIME: Final = (
+    select(recorder_pages.c.at_us)
+    .where(recorder_pages.c.stream_id == STREAM_ID.scalar_subquery())
+    .order_by(recorder_pages.c.number.desc())
+    .limit(1)
+)
 _AT: Final = bindparam("position", type_=events.c.position.type)
 _TIME_AT: Final = _EVENTS.with_only_columns(events.c.at_us).where(events.c.position == _AT)
 _EVENTS_AT_A_PROBE: Final = 100
@@ -128,26 +136,27 @@ class StreamReader:
     def stream_id(self, connection: Connection) -> int:
         """The stream's id; 0, which is never used, if there is no such stream yet."""
         if self._id is None:
-            self._id = connection.scalar(select(streams.c.id).where(streams.c.name == self._stream))
+            self._id = fetch_value(connection, STREAM_ID, stream=self._stream)
         return self._id or 0
 
     def head(self, connection: Connection) -> LogHead:
-        row = connection.execute(_HEAD, {"stream": self._stream}).one_or_none()
+        row = fetch_row(connection, _HEAD, stream=self._stream)
         if row is None:
             return EMPTY_HEAD
-        self._id = row.id
-        return LogHead(row.position, row.hash, row.at_us)
+        self._id = row[0]
+        return LogHead._make(row[1:])
 
     def start_and_head(self, connection: Connection) -> tuple[LogHead, LogHead]:
         """Return the position, hash and time just before the first event, and those of the newest."""
-        row = connection.execute(_BOUNDS, {"stream": self._stream}).one_or_none()
+        row = fetch_row(connection, _BOUNDS, stream=self._stream)
         if row is None:
             return EMPTY_HEAD, EMPTY_HEAD
         return EMPTY_HEAD if row[3] is None else LogHead._make(row[3:]), LogHead._make(row[:3])
 
     def hash_at(self, connection: Connection, position: int) -> bytes | None:
         """Return the chain hash at `position`; None if it was pruned or does not exist."""
-        return connection.execute(_HASH_AT, {"stream": self._stream, "position": position}).scalar()
+        found: bytes | None = fetch_value(connection, _HASH_AT, stream=self._stream, position=position)
+        return found
 
     def position_at(self, connection: Connection, at: int) -> int:
         """Search the unchecked times first. The result is right if the events around it are intact."""
@@ -155,7 +164,7 @@ class StreamReader:
         positions, stream_id = range(begins + 1, head + 1), self.stream_id(connection)
 
         def unchecked_time(position: int) -> int:
-            time = connection.scalar(_TIME_AT, {"stream_id": stream_id, "position": position})
+            time = fetch_value(connection, _TIME_AT, stream_id=stream_id, position=position)
             return time if isinstance(time, int) else 0
 
         def last_intact(position: int) -> LogHead:
@@ -185,7 +194,7 @@ class StreamReader:
         """Return the first page of `events_between`."""
         bounds = {"stream_id": self.stream_id(connection), "after": after, "until": until}
         longest = PAGE_BYTES // max(until - after, 1)
-        rows, last = self._fill_page(connection, _fetch_rows(connection, _PAGE, longest=longest, **bounds))
+        rows, last = self._fill_page(connection, fetch_rows(connection, _PAGE, longest=longest, **bounds))
         hashes_before = chain([self.hash_at(connection, after)], map(_hash_in_row, rows))
         found = self._checker.check(connection, zip(rows, hashes_before, strict=False))
         wanted = range(after + 1, (last or until) + 1)
@@ -194,12 +203,12 @@ class StreamReader:
     def events_at(self, connection: Connection, positions: Sequence[int]) -> list[CheckedEvent]:
         """Return what is at each of these distinct positions, except at those that are not in the log."""
         asked = {"stream_id": self.stream_id(connection), "positions": list(positions)}
-        rows = _fetch_rows(connection, _AT_POSITIONS, longest=_ANY_LENGTH, **asked)
+        rows = fetch_rows(connection, _AT_POSITIONS, longest=_ANY_LENGTH, **asked)
         return self._with_missing_events(connection, self._check_scattered(connection, rows), positions)
 
     def line_sizes(self, connection: Connection, positions: Sequence[int]) -> dict[int, int]:
         """Return the bytes of the events at these positions, without loading them."""
-        rows = _fetch_rows(connection, _SIZES, stream_id=self.stream_id(connection), positions=positions)
+        rows = fetch_rows(connection, _SIZES, stream_id=self.stream_id(connection), positions=positions)
         return {position: plain_size(beginning, size or 0) for position, beginning, size in rows}
 
     def _fill_page(self, connection: Connection, rows: Sequence[Row]) -> tuple[Sequence[Row], int | None]:
@@ -218,7 +227,7 @@ class StreamReader:
     def _with_long_lines(self, connection: Connection, rows: Sequence[Row]) -> list[Row]:
         """Add the lines that a query has left out. A row that a prune has deleted since then is dropped."""
         long = {row[0] for row in rows if row[_LINE] is None and _hash_in_row(row) is not None}
-        found = _fetch_rows(connection, _LINES, stream_id=self.stream_id(connection), positions=list(long))
+        found = fetch_rows(connection, _LINES, stream_id=self.stream_id(connection), positions=list(long))
         lines = {row[0]: row[1] for row in found}
         return [
             (*row[:_LINE], lines[row[0]], *row[_LINE + 1 :]) if row[0] in long else row
@@ -258,7 +267,7 @@ class StreamReader:
         query = _OF_SUBJECT if "subject" in what else _OF_TYPE if "type" in what else _ANY
         bounds = {"stream_id": self.stream_id(connection), "after": after, "until": until, "size": size}
         statement = query.backward if newest_first else query.forward
-        found = _fetch_rows(connection, statement, longest=PAGE_BYTES // size, **what, **bounds)
+        found = fetch_rows(connection, statement, longest=PAGE_BYTES // size, **what, **bounds)
         rows, last = self._fill_page(connection, found)
         if last is None and len(found) == size:
             last = found[-1][0]
@@ -269,10 +278,11 @@ class StreamReader:
     ) -> list[tuple[int, int]]:
         """Return (position, object id) for each event about the given objects in a range of positions."""
         asked = {"stream_id": self.stream_id(connection), "ids": list(ids), "after": after, "until": until}
-        return [(position, object_id) for position, object_id in connection.execute(_OF_OBJECTS, asked)]
+        return [(row[0], row[1]) for row in fetch_rows(connection, _OF_OBJECTS, **asked)]
 
     def subjects_with_prefix(self, connection: Connection, prefix: str) -> list[str]:
-        return sorted(connection.scalars(_SUBJECTS, self._prefix_range(connection, prefix)))
+        rows = fetch_rows(connection, _SUBJECTS, **self._prefix_range(connection, prefix))
+        return sorted(subject for (subject,) in rows)
 
     def search_object_keys(
         self,
@@ -327,15 +337,5 @@ class StreamReader:
         return read_carried_event_checksums(connection, self._stream)
 
     def last_recorder_commit_time(self, connection: Connection) -> int | None:
-        stream_id = select(streams.c.id).where(streams.c.name == self._stream).scalar_subquery()
-        times = select(recorder_pages.c.at_us).where(recorder_pages.c.stream_id == stream_id)
-        newest: int | None = connection.scalar(times.order_by(recorder_pages.c.number.desc()).limit(1))
+        newest: int | None = fetch_value(connection, _LAST_COMMIT_TIME, stream=self._stream)
         return newest
-
-
-def _fetch_rows(connection: Connection, query: Executable, **parameters: object) -> Sequence[Row]:
-    """Run a query, and return the driver's tuples. SQLAlchemy's rows would slow down each read of a log."""
-    result = connection.execute(query, parameters)
-    rows = result.cursor.fetchall()
-    result.close()
-    return rows

@@ -41,6 +41,10 @@ class Backend(Protocol):
 
     def close(self) -> None: ...
 
+    def read_transaction(self) -> AbstractContextManager[Connection]:
+        """Begin a transaction of `reader`. Its connection may serve another thread afterwards."""
+        ...
+
     def write_transaction(self) -> AbstractContextManager[Connection]:
         """Begin a write transaction, waiting for earlier threads as long as `current_patience` allows."""
         ...

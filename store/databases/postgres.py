@@ -9,7 +9,7 @@ import socket
 import threading
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import closing, contextmanager
+from contextlib import AbstractContextManager, closing, contextmanager
 from typing import Any, Final
 
 import psycopg
@@ -305,6 +305,9 @@ class PostgreSQL:
     def close(self) -> None:
         self.engine.dispose()
         self._single.dispose()
+
+    def read_transaction(self) -> AbstractContextManager[Connection]:
+        return self.reader.begin()
 
     @contextmanager
     def write_transaction(self) -> Iterator[Connection]:

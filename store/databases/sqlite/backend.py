@@ -4,7 +4,7 @@ import logging
 import os
 import sqlite3
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, closing, contextmanager
 
 from sqlalchemy import URL, Connection, Engine, create_engine, event
 from sqlalchemy.exc import SQLAlchemyError
@@ -17,6 +17,7 @@ from ganger.store.databases.reserve import Reserve
 from ganger.store.databases.sqlite import appending
 from ganger.store.databases.sqlite.driver import BEGIN_OPTION, begin_transaction, driver_of
 from ganger.store.databases.sqlite.error_codes import NOT_UTF8, translate_error
+from ganger.store.databases.sqlite.kept_connection import KeptConnection
 from ganger.store.databases.sqlite.poller import FilePoller
 from ganger.store.databases.sqlite.replaced_file import ReplacedFileGuard
 from ganger.store.databases.sqlite.unwritable_file import fail_if_file_changes, uri_options_if_unwritable
@@ -27,7 +28,7 @@ from ganger.store.databases.sqlite.write_ahead_log import (
     WAL_PATH_KEY,
     copy_wal_into_file,
 )
-from ganger.store.databases.sqlite.write_queue import KeptConnection, write_queue_of
+from ganger.store.databases.sqlite.write_queue import write_queue_of
 from ganger.store.disks import unsafe_file_system_of
 from ganger.store.errors import StoreLocked, StoreRemoved
 from ganger.store.location import ONE_HOST, sqlite_path
@@ -79,6 +80,9 @@ class SQLite:
         self.writer: Engine = self.engine.execution_options(**{BEGIN_OPTION: "BEGIN IMMEDIATE"})
         self._kept = KeptConnection(self.writer, self.file)
         event.listen(self.engine, "engine_disposed", lambda _engine: self._kept.close())
+        self._kept_reader = KeptConnection(self.reader, self.file)
+        event.listen(self.engine, "engine_disposed", lambda _engine: self._kept_reader.close())
+        self._is_immutable = "immutable" in uri_options
         synchronous = "FULL" if durable else "OFF"
 
         @event.listens_for(self.engine, "connect")
@@ -101,13 +105,34 @@ class SQLite:
             connection.execute(f"PRAGMA query_only = {read_only}")
 
         event.listen(self.engine, "begin", begin_transaction)
-        if unwritten and "immutable" in uri_options:
+        if unwritten and self._is_immutable:
             fail_if_file_changes(self.engine, unwritten)
 
     def close(self) -> None:
         if self._upkeep is not None:
             self._upkeep.flush()  # SQLite does that only for the last connection of all processes
         self.engine.dispose()
+
+    def read_transaction(self) -> AbstractContextManager[Connection]:
+        # `fail_if_file_changes` checks only the transactions of SQLAlchemy.
+        return self.reader.begin() if self._is_immutable else self._read_on_kept_connection()
+
+    @contextmanager
+    def _read_on_kept_connection(self) -> Iterator[Connection]:
+        connection = self._kept_reader.take()
+        try:
+            driver = driver_of(connection)
+            driver.execute("BEGIN")
+            yield connection
+            if connection.in_transaction():  # SQLAlchemy knows of it only if it has run a statement
+                connection.commit()
+            elif driver.in_transaction:
+                driver.execute("COMMIT")
+        except BaseException:
+            with closing(connection):  # the pool rolls back what SQLAlchemy does not know of
+                connection.rollback()
+            raise
+        self._kept_reader.put_back(connection)
 
     @contextmanager
     def write_transaction(self) -> Iterator[Connection]:

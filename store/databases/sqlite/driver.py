@@ -9,7 +9,7 @@ BEGIN_OPTION = "ganger_begin"
 
 
 def driver_of(connection: Connection) -> sqlite3.Connection:
-    """Return the connection of sqlite3, for the statements of each append.
+    """Return the connection of sqlite3, for the statements of each append and read.
 
     SQLAlchemy takes several times as long to pass on such a statement as SQLite takes to run it.
     """
@@ -21,5 +21,5 @@ def driver_of(connection: Connection) -> sqlite3.Connection:
 def begin_transaction(connection: Connection) -> None:
     statement = connection.get_execution_options().get(BEGIN_OPTION, "BEGIN")
     driver = driver_of(connection)
-    if statement and not driver.in_transaction:  # WriteQueue begins its own
+    if statement and not driver.in_transaction:  # a kept connection has begun its own
         driver.execute(statement)

@@ -67,6 +67,6 @@ class ReplacedFileGuard:
 
 def _inode(path: str) -> int | None:
     try:
-        return os.stat(path).st_ino  # noqa: PTH116 — each write asks, and Path takes twice as long
+        return os.stat(path).st_ino  # noqa: PTH116 — each read asks, and Path takes twice as long
     except OSError:
         return None

@@ -9,15 +9,15 @@ import sqlite3
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing, contextmanager
 from typing import Final
 from weakref import WeakValueDictionary
 
-from sqlalchemy import Connection, Engine
+from sqlalchemy import Connection
 
 from ganger.store.databases.sqlite.driver import driver_of
 from ganger.store.databases.sqlite.error_codes import LOCKED_MESSAGE
-from ganger.store.databases.sqlite.replaced_file import ReplacedFileGuard
+from ganger.store.databases.sqlite.kept_connection import KeptConnection
 from ganger.store.databases.sqlite.write_ahead_log import (
     WAL_LIMIT_KEY,
     WAL_PATH_KEY,
@@ -30,36 +30,6 @@ from ganger.store.patience import MIN_WAIT_S, SLACK_S, current_patience
 
 _APPENDS_PER_CHECK: Final = 8
 """To read the size of the write-ahead log before each append would make small appends a tenth slower."""
-
-
-class KeptConnection:
-    """Keeps the connection of a write for the next write.
-
-    That saves the way through the pool. Also, a connection loses its cache of pages when another one writes.
-    """
-
-    def __init__(self, engine: Engine, file: ReplacedFileGuard | None) -> None:
-        self._engine = engine
-        self._file = file
-        self._idle: list[Connection] = []  # at most one; `pop` is atomic, so any thread may close
-
-    def take(self) -> Connection:
-        """Return the kept connection. If there is none, or its file was replaced, ask the pool."""
-        try:
-            connection = self._idle.pop()
-        except IndexError:
-            return self._engine.connect()
-        if self._file is None or self._file.has_current_file(connection):
-            return connection
-        connection.close()
-        return self._engine.connect()
-
-    def put_back(self, connection: Connection) -> None:
-        self._idle.append(connection)
-
-    def close(self) -> None:
-        with suppress(IndexError), closing(self._idle.pop()) as connection:
-            connection.detach()  # its pool is gone
 
 
 class WriteQueue:
