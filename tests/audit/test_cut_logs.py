@@ -2,6 +2,7 @@
 
 from contextlib import closing
 from typing import NamedTuple
+from unittest.mock import patch
 
 import pytest
 from hypothesis import example, given, settings
@@ -10,12 +11,15 @@ from hypothesis import strategies as st
 from ganger import decide
 from ganger.audit.rejection_causes.waits import WaitExaminer
 from ganger.audit.rejections import RejectionFilter, find_rejections
+from ganger.audit.story.past_job import PastJob
 from ganger.audit.story.story import build_story_page
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.history.attempts import attempts_of
 from ganger.history.excerpt import Excerpt, ExcerptBound
 from ganger.history.history import MAX_PAUSE_US
+from ganger.interpreting.findings.changes import Blame
+from ganger.store.read_memory import remembering_reads
 from support.commands.cli_world import MemoryCluster
 from support.objects.build import group, node, pod
 from support.running.advising import Advising, bound, refused
@@ -119,7 +123,9 @@ def findings_in_stories(cluster, last):
         excerpt = Excerpt(cluster, Ref.parse(job), until=ExcerptBound(last.at, last.position))
         times = [each.at for each in excerpt.events()]
         attempts = [each for each in excerpt.events() if each.type == "GroupAttempted"]
-        for item in build_story_page(excerpt).items:
+        with patch.object(PastJob, "blame_of", lambda *_: Blame()):  # it is costly, and in no finding
+            items = build_story_page(excerpt).items
+        for item in items:
             began = parse_rfc3339(item.time)
             if item.type == "GroupAttempted":
                 # A single Pod can be tried again at once. Such attempts share the findings of the last one.
@@ -133,7 +139,19 @@ def findings_in_stories(cluster, last):
     return found
 
 
+PASTS = {}
+"""By the hash of a log and the time. Many examples begin with the same steps."""
+
+
 def past_of(cluster):
+    key = cluster.log.head().hash, cluster.clock.now()
+    if key not in PASTS:
+        with remembering_reads(cluster.log):
+            PASTS[key] = read_past(cluster)
+    return PASTS[key]
+
+
+def read_past(cluster):
     """Return what the stories, the rejections and the lists of attempts say about the settled past."""
     last = cluster.log.get(cluster.position)
     found = findings_in_stories(cluster, last)
