@@ -8,7 +8,7 @@ import pytest
 
 from ganger import open as open_cluster
 from support.objects.build import node, pod
-from support.objects.saved import saved_clusters
+from support.objects.saved import saved_cluster, saved_names
 from support.paths import DATA, REPO
 from support.running.advising import refused
 
@@ -156,7 +156,7 @@ def test_empty_namespace_names_the_namespaces_with_rejections(ganger):
 
 
 def test_the_table_has_the_stage_and_the_cause_of_a_refused_scale_up(ganger, tmp_path):
-    objects = next(each for name, each in saved_clusters() if name.endswith(":kueue-elastic-scale-up"))
+    objects = saved_cluster(next(each for each in saved_names() if each.endswith(":kueue-elastic-scale-up")))
     file = tmp_path / "cluster.json"
     file.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
     table = ganger("rejections", "-A", "-f", str(file)).out

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from support.objects.saved import saved_clusters
+from support.objects.saved import saved_cluster
 from support.paths import DATA
 from support.running.observed import RECORDINGS, as_listed, read_changes, recorded
 
@@ -46,7 +46,7 @@ def _objects(name: str) -> dict[str, Any]:
     """What `kubectl get` would have printed of the cluster of an example."""
     if name in SYMPTOMS:
         source, namespace = SYMPTOMS[name]
-        items = next(objects for each, objects in saved_clusters() if each == source)
+        items = saved_cluster(source)
         renamed = json.loads(json.dumps(items).replace(namespace, "research"))
         return {"apiVersion": "v1", "kind": "List", "items": renamed}
     if name == "kueue-lent":

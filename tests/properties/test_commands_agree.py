@@ -1,6 +1,7 @@
 """All commands agree on each job's GPUs, stage and start.
 
-`support.comparing.command_agreement` has the rules by which they rightly differ.
+`support.comparing.command_agreement` has the rules by which they rightly differ. `test_saved_clusters.py`
+checks the saved clusters.
 """
 
 from pathlib import Path
@@ -15,24 +16,10 @@ from support.comparing.command_agreement import disagreements, jobs_of, metrics_
 from support.objects.build import Manifest
 from support.objects.job_objects import owned
 from support.objects.mixed_gpus import WAYS, job_with, node_objects
-from support.objects.saved import saved_clusters
+from support.objects.saved import saved_cluster
 from support.questions.creating import CREATED, thing
 from support.running.observed import FOREIGN, added, observed, read_changes
 from support.suite.rounds import rounds
-
-SAVED = dict(saved_clusters())
-ALWAYS = [
-    name
-    for name in SAVED
-    if any(each in name for each in ("kubelet-rejects", "bad-command", "crashloop", "finished", "depends-on"))
-]
-
-
-@pytest.mark.slow(one_in=11, ci_one_in=5)
-@pytest.mark.parametrize("name", dict.fromkeys([*ALWAYS, *list(SAVED)[:: rounds(36, full=1)]]))
-def test_commands_agree_on_gpus_stage_and_start_in_saved_clusters(name: str, tmp_path: Path) -> None:
-    with observed(tmp_path, added(*SAVED[name]), listed=True) as cluster:
-        assert disagreements(cluster) == []
 
 
 @pytest.mark.slow(one_in=12, ci_one_in=6)
@@ -44,12 +31,14 @@ def test_commands_agree_on_gpus_stage_and_start_in_recorded_clusters(path: Path,
 
 @pytest.mark.parametrize("name", ["best-domain-of-tree", "either-job-would-do"])
 def test_commands_agree_on_a_tree_that_several_jobs_share(name: str, tmp_path: Path) -> None:
-    with observed(tmp_path, added(*SAVED[f"least_remedies/{name}/cluster.json.gz"]), listed=True) as cluster:
+    objects = saved_cluster(f"least_remedies/{name}/cluster.json.gz")
+    with observed(tmp_path, added(*objects), listed=True) as cluster:
         assert disagreements(cluster) == []
 
 
 def test_job_over_its_kai_queue_limit_has_stage_queued(tmp_path: Path) -> None:
-    with observed(tmp_path, added(*SAVED["gangs/kai-dra-over-limit.json.gz"]), listed=True) as cluster:
+    objects = saved_cluster("gangs/kai-dra-over-limit.json.gz")
+    with observed(tmp_path, added(*objects), listed=True) as cluster:
         assert [job.row.stage for job in jobs_of(cluster) if job.listed] == ["queued"]
 
 

@@ -23,13 +23,12 @@ from support.failing_cluster.jobs import Job, JobController
 from support.failing_cluster.kubelets import Fault, Kubelets
 from support.failing_cluster.objects import HOUR, MINUTE, Objects
 from support.objects.busy_clusters import BusyCluster
-from support.objects.saved import saved_clusters
+from support.objects.saved import saved_cluster, saved_names
 from support.objects.sweeps import as_sweep
 from support.running.binding_world import BindingWorld
 from support.running.observed import added, observed
 from support.suite.rounds import rounds
 
-SAVED = dict(saved_clusters())
 SEEDS = st.integers(0, 10**6)
 
 
@@ -186,9 +185,9 @@ def test_shared_findings_equal_per_job_findings_under_kube_scheduler_and_kueue(s
 
 
 @pytest.mark.slow(one_in=65, ci_one_in=65)
-@pytest.mark.parametrize("name", SAVED)
+@pytest.mark.parametrize("name", saved_names())
 def test_shared_findings_equal_per_job_findings_for_copies_of_saved_jobs(name, tmp_path):
-    with observed(tmp_path, added(*as_sweep(SAVED[name], 2)), listed=True) as cluster:
+    with observed(tmp_path, added(*as_sweep(saved_cluster(name), 2)), listed=True) as cluster:
         assert_shared_as_alone(cluster, cluster.state.at)
 
 

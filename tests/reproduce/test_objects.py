@@ -14,11 +14,10 @@ from ganger.tables.object_output import format_json_or_yaml
 from ganger.why.waiting.overview import unstarted_jobs_overview
 from support.commands.cli_world import MemoryCluster
 from support.objects.build import node, pod
-from support.objects.saved import saved_clusters
+from support.objects.saved import saved_cluster, saved_names
 from support.paths import REPO
 from support.running.observed import as_listed, recorded
 
-SAVED = dict(saved_clusters())
 LOGS = sorted(REPO.glob("examples/incidents/*.jsonl"))
 
 
@@ -45,9 +44,10 @@ def assert_round_trip(path, folder, output):
 
 
 @pytest.mark.slow(one_in=25, ci_one_in=10)
-@pytest.mark.parametrize("name", SAVED)
+@pytest.mark.parametrize("name", saved_names())
 def test_the_objects_of_a_saved_cluster_give_its_causes(name, tmp_path):
-    (tmp_path / "saved").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": SAVED[name]}))
+    objects = saved_cluster(name)
+    (tmp_path / "saved").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
     assert_round_trip(tmp_path / "saved", tmp_path, "json")
 
 

@@ -17,12 +17,11 @@ from ganger.why import question
 from support.commands.cli_world import Ganger
 from support.objects.build import GPU, group
 from support.objects.job_objects import batch_job, owned
-from support.objects.saved import saved_clusters
+from support.objects.saved import saved_cluster, saved_names
 from support.questions.creating import spec_of, thing
 from support.running.observed import refused
 from support.suite.rounds import rounds
 
-SAVED = dict(saved_clusters())
 TRAIN = Ref("Job", "team", "train")
 
 
@@ -105,9 +104,9 @@ def culprits_in(ganger, dump, job):
 
 
 @pytest.mark.slow(ci_one_in=360)
-@pytest.mark.parametrize("name", SAVED)
+@pytest.mark.parametrize("name", saved_names())
 def test_saved_case_keeps_its_answer_and_has_no_job_or_node_to_spare(ganger, name):
-    dump = as_list(SAVED[name])
+    dump = as_list(saved_cluster(name))
     jobs = jobs_of(dump)
     answers = ((job, printed_answer(ganger, dump, job)) for job in jobs)
     unstarted = ((job, answer) for job, answer in answers if answer[0])

@@ -21,7 +21,7 @@ from support.api_servers.scripted_api_server import write_kubeconfig
 from support.api_servers.shared_planes import shared_api_server
 from support.commands.cli_world import Ganger
 from support.objects.build import Manifest
-from support.objects.saved import saved_clusters
+from support.objects.saved import saved_cluster, saved_names
 from support.paths import DATA
 from support.running.observed import FOREIGN, NATIVE, as_listed, read_changes
 from support.stores.empty_store import open_new_store
@@ -29,7 +29,6 @@ from support.stores.empty_store import open_new_store
 SECRET = "hunter2"
 NOW = "2027-01-15T00:00:00Z"
 """An API server tells its time in whole seconds."""
-CLUSTERS = dict(saved_clusters())
 WATCHES = [path for path in (*NATIVE, *sorted(FOREIGN.rglob("*"))) if ".jsonl" in path.name]
 IN_CONTAINER = {
     "env": [{"name": SECRET, "valueFrom": {"secretKeyRef": {"name": SECRET, "key": SECRET}}}],
@@ -78,9 +77,9 @@ def plant_secrets(value: Any, field: str = "") -> None:
 
 
 @pytest.mark.slow(one_in=33, ci_one_in=10)
-@pytest.mark.parametrize("name", list(CLUSTERS))
+@pytest.mark.parametrize("name", saved_names())
 def test_trimmed_dump_yields_the_same_events_as_the_full_objects(name: str, tmp_path: Path) -> None:
-    whole, dump = save(tmp_path, CLUSTERS[name])
+    whole, dump = save(tmp_path, saved_cluster(name))
     assert log_of(dump) == log_of(whole)
 
 
@@ -95,7 +94,8 @@ def test_trimmed_dump_taken_mid_recording_yields_same_events_as_full_objects(
 
 
 def test_dump_drops_unread_fields_with_secrets_from_every_kind(tmp_path: Path) -> None:
-    of_kind = {(each["apiVersion"], each["kind"]): each for objects in CLUSTERS.values() for each in objects}
+    clusters = map(saved_cluster, saved_names())
+    of_kind = {(each["apiVersion"], each["kind"]): each for objects in clusters for each in objects}
     claims = yaml.safe_load_all((DATA / "admission" / "claim_kinds.yaml").read_text())
     objects = deepcopy([*of_kind.values(), *claims])
     plant_secrets(objects)

@@ -1,7 +1,6 @@
-"""A headline is one short cause, is the same in every view, and is not said again below it."""
+"""What a headline says, and what is below it. `properties/test_saved_clusters.py` checks its form."""
 
 import json
-import re
 
 import pytest
 from msgspec import UNSET
@@ -13,49 +12,12 @@ from ganger.interpreting.findings.finding import Effect, Outlook, Stage
 from ganger.store.log import EventLog
 from ganger.why.answer.headline import could_change_answer, headline_of, warnings_not_yet_shown
 from ganger.why.question import why_job
-from ganger.why.waiting.overview import unstarted_jobs_overview
 from support.commands.cli_world import Ganger
 from support.objects.build import node
 from support.objects.gpu_cluster import GpuCluster, job, nodes
-from support.objects.saved import saved_clusters
-from support.objects.saved_inputs import SavedInput
-from support.paths import REPO
 from support.questions.asking import STOPPED_JOBS, answer, in_log, preempted_job, report
-from support.running.observed import added, observed
 
-EXAMPLES = map(SavedInput, sorted(REPO.glob("examples/clusters/*.json")))
-SAVED = dict(saved_clusters()) | {each.name: each.objects() for each in EXAMPLES}
-CAUSE_IN_OTHER_JOB = {"said_once/cases.json.gz:cause-of-child"}
-"""The list does not follow a gang's missing members to their job, which has a row of its own."""
-LONGEST_HEADLINE = 220
-QUOTED = re.compile(r"""(?<!\w)(["'`]).*?\1(?!\w)""")
 TAINT = {"key": "dedicated", "effect": "NoSchedule"}
-
-
-def faults_of_headline(told):
-    headline = headline_of(told)
-    summary, clauses = told.findings[0].summary, told.findings[0].clauses[1:]
-    faults = {
-        "has a semicolon": "; " in summary,
-        "has a colon": ": " in QUOTED.sub("", summary),
-        "is repeated by a clause": any(summary in each for each in clauses),
-        "is too long": len(headline.line) > LONGEST_HEADLINE,
-    }
-    return [f"{fault}: {headline.line}" for fault, is_found in faults.items() if is_found]
-
-
-@pytest.mark.slow(one_in=29, ci_one_in=5)
-@pytest.mark.parametrize("name", SAVED)
-def test_headline_is_one_short_cause_and_the_list_of_all_jobs_has_the_same(name, tmp_path):
-    with observed(tmp_path, added(*SAVED[name]), listed=True) as cluster:
-        for listed in unstarted_jobs_overview(cluster, None, None).items:
-            told = why_job(cluster, Ref(listed.job.kind, listed.job.namespace, listed.job.name))
-
-            assert faults_of_headline(told) == []
-            main = told.findings[0]
-            assert listed.findings[0].summary in (
-                main.clauses if name in CAUSE_IN_OTHER_JOB else [main.summary]
-            )
 
 
 @pytest.fixture

@@ -18,10 +18,9 @@ from rich.cells import cell_len
 from ganger.cli.console import PIPE, Screen, StderrDisplay, current_screen
 from ganger.cli.text.lines import TextLines, truncate_line, wrap_lines
 from ganger.cli.text.tables import add_listing_table, add_table
-from support.objects.saved import saved_clusters
+from support.objects.saved import saved_cluster, saved_names
 from support.paths import REPO
 
-SAVED = dict(saved_clusters())
 EXAMPLES = REPO / "examples"
 LENT = f"-f {EXAMPLES}/clusters/kueue-lent.json"
 INCIDENT = f"-f {EXAMPLES}/incidents/too-few-gpus.jsonl"
@@ -50,9 +49,10 @@ def at_width(ganger, monkeypatch):
 
 
 @pytest.mark.slow(one_in=260, ci_one_in=65)
-@pytest.mark.parametrize("name", SAVED)
+@pytest.mark.parametrize("name", saved_names())
 def test_why_output_for_saved_clusters_fits_the_screen(at_width, folder, name):
-    (folder / "c.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": SAVED[name]}))
+    objects = saved_cluster(name)
+    (folder / "c.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
     listed = at_width(60, "why", "-A", "-f", "c.json")
     for each in json.loads(at_width(9999, "why", "-A", "-f", "c.json", "-o", "json"))["items"][:1]:
         kind, namespace, job = (each["job"][field] for field in ("kind", "namespace", "name"))

@@ -3,6 +3,7 @@
 import asyncio
 from collections import Counter
 from collections.abc import Iterator
+from functools import cache, partial
 from typing import NamedTuple
 
 from prometheus_client.parser import text_string_to_metric_families
@@ -49,15 +50,26 @@ class Job(NamedTuple):
     listed: UnstartedJob | None
     row: ReportGroup | None
     listed_members: list[UnstartedJob]
+    answers: Answers
 
     @property
     def started(self) -> bool | None:
         return True if self.listed is None else self.listed.started
 
 
-def jobs_of(cluster: Cluster) -> list[Job]:
+class Answers:
+    """What `why -A` and `why` say about a cluster that no longer changes. Each is asked once."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster = cluster
+        self.listed = unstarted_jobs_overview(cluster, None, None).items
+        self.why = cache(partial(why_job, cluster, now=cluster.clock.now()))
+
+
+def jobs_of(cluster: Cluster, answers: Answers | None = None) -> list[Job]:
+    answers = answers or Answers(cluster)
     state, now = copy_state(cluster.state), cluster.clock.now()
-    listed = {each.job.subject: each for each in unstarted_jobs_overview(cluster, None, None).items}
+    listed = {each.job.subject: each for each in answers.listed}
     groups = sorted(
         build_report(build_projection(cluster), by="job").groups, key=lambda each: str(each.created)
     )
@@ -66,7 +78,7 @@ def jobs_of(cluster: Cluster) -> list[Job]:
     jobs = []
     for case in cases:
         members = [listed[each.subject] for each in _jobs_that_share_gang(case) if each.subject in listed]
-        jobs.append(Job(case, listed.get(case.ref.subject), rows.get(case.ref), members))
+        jobs.append(Job(case, listed.get(case.ref.subject), rows.get(case.ref), members, answers))
     return jobs
 
 
@@ -98,8 +110,8 @@ def disagreements(cluster: Cluster, jobs: list[Job] | None = None) -> list[str]:
 
 
 def _job_disagreements(job: Job) -> Iterator[str]:
-    case, listed, row, members = job
-    answer = why_job(case.cluster, case.ref, now=case.now)
+    case, listed, row, members, answers = job
+    answer = answers.why(case.ref)
     alone = answer.started
     if listed is not None and answer.waiting_since != listed.waiting_since:
         yield f"it waits since {answer.waiting_since} in why, and since {listed.waiting_since} in why -A"
