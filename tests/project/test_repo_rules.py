@@ -5,7 +5,7 @@ import os
 import re
 import subprocess
 import tomllib
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 import pytest
@@ -62,6 +62,7 @@ def _walk_own_text_files() -> Iterator[Path]:
 
 
 OWN_TEXT_FILES = list(_walk_own_text_files())
+MARKDOWN_FILES = [path for path in OWN_TEXT_FILES if path.suffix == ".md"]
 FOLDER_TEXTS = [
     path
     for path in OWN_TEXT_FILES
@@ -94,13 +95,15 @@ def _impurities(source: str) -> list[str]:
     return found
 
 
-@pytest.mark.parametrize(
-    "path",
-    sorted(path for each in PURE_FOLDERS for path in (REPO / each).rglob("*.py")),
-    ids=lambda path: path.relative_to(REPO).as_posix(),
-)
-def test_domain_code_uses_no_clock_randomness_or_io(path: Path) -> None:
-    assert _impurities(path.read_text()) == []
+def _offenders(paths: Sequence[Path], faults_of: Callable[[Path], list[str]]) -> list[str]:
+    """Return each fault of each file, after the file's name."""
+    assert paths
+    return [f"{path.relative_to(REPO)}: {fault}" for path in paths for fault in faults_of(path)]
+
+
+def test_domain_code_uses_no_clock_randomness_or_io() -> None:
+    modules = sorted(path for each in PURE_FOLDERS for path in (REPO / each).rglob("*.py"))
+    assert _offenders(modules, lambda path: _impurities(path.read_text())) == []
 
 
 @pytest.mark.parametrize(
@@ -124,20 +127,30 @@ def test_each_decision_record_has_a_unique_number() -> None:
     assert len(set(numbers)) == len(DECISIONS)
 
 
-@pytest.mark.parametrize("path", [p for p in OWN_TEXT_FILES if p.suffix == ".md"], ids=lambda p: p.name)
-def test_relative_markdown_links_point_to_existing_files(path: Path) -> None:
-    links = re.findall(r"\]\(([^)#\s]+)[^)]*\)", path.read_text())
-    dead = [link for link in links if "://" not in link and not (path.parent / link).exists()]
-    assert dead == []
+def test_relative_markdown_links_point_to_existing_files() -> None:
+    def dead_links(path: Path) -> list[str]:
+        links = re.findall(r"\]\(([^)#\s]+)[^)]*\)", path.read_text())
+        return [link for link in links if "://" not in link and not (path.parent / link).exists()]
+
+    assert _offenders(MARKDOWN_FILES, dead_links) == []
 
 
-@pytest.mark.parametrize("path", PAGES, ids=lambda path: path.name)
-def test_paths_in_the_docs_exist(path: Path) -> None:
-    named = re.findall(rf"`((?:{'|'.join(CODE_FOLDERS)})/[\w./-]*)`", path.read_text())
-    assert [each for each in named if not (REPO / each).exists()] == []
+def test_paths_in_the_docs_exist() -> None:
+    def missing_paths(path: Path) -> list[str]:
+        named = re.findall(rf"`((?:{'|'.join(CODE_FOLDERS)})/[\w./-]*)`", path.read_text())
+        return [each for each in named if not (REPO / each).exists()]
+
+    assert _offenders(PAGES, missing_paths) == []
+
+
+def test_modules_in_the_docs_for_contributors_exist() -> None:
     modules = {f"/{each.relative_to(REPO)}" for each in OWN_TEXT_FILES if each.suffix == ".py"}
-    short = re.findall(r"`([\w/]+\.py)`", path.read_text()) if path.name in FOR_CONTRIBUTORS else []
-    assert [each for each in short if not any(module.endswith(f"/{each}") for module in modules)] == []
+
+    def missing_modules(path: Path) -> list[str]:
+        named = re.findall(r"`([\w/]+\.py)`", path.read_text())
+        return [each for each in named if not any(module.endswith(f"/{each}") for module in modules)]
+
+    assert _offenders([each for each in PAGES if each.name in FOR_CONTRIBUTORS], missing_modules) == []
 
 
 def test_architecture_folder_table_matches_import_linter_layers() -> None:
@@ -149,23 +162,27 @@ def test_architecture_folder_table_matches_import_linter_layers() -> None:
     assert rows == [*layers["folders"], *layers["domain-layers"], *layers["interpreting-layers"]]
 
 
-@pytest.mark.parametrize("path", FOLDER_TEXTS, ids=lambda path: path.parent.relative_to(REPO).as_posix())
-def test_each_package_docstring_names_existing_modules_to_read(path: Path) -> None:
-    named = re.findall(r"`([\w/]+(?:\.py|/))`", ast.get_docstring(ast.parse(path.read_text())) or "")
-    assert named
-    assert [each for each in named if not any((folder / each).exists() for folder in path.parents)] == []
+def test_each_package_docstring_names_existing_modules_to_read() -> None:
+    def faults(path: Path) -> list[str]:
+        named = re.findall(r"`([\w/]+(?:\.py|/))`", ast.get_docstring(ast.parse(path.read_text())) or "")
+        if not named:
+            return ["names no module"]
+        return [each for each in named if not any((folder / each).exists() for folder in path.parents)]
+
+    assert _offenders(FOLDER_TEXTS, faults) == []
+
+
+def _unknown_make_targets(text: str) -> list[str]:
+    targets = re.findall(r"^([\w-]+):", (REPO / "Makefile").read_text(), flags=re.MULTILINE)
+    return [each for each in re.findall(r"`make ([a-z][\w-]*)", text) if each not in targets]
 
 
 def test_make_targets_of_the_docs_exist() -> None:
-    targets = set(re.findall(r"^([a-z]+):", (REPO / "Makefile").read_text(), flags=re.MULTILINE))
-    named = {
-        (path.name, target)
-        for path in OWN_TEXT_FILES
-        if path.suffix == ".md"
-        for target in re.findall(r"`make ([a-z]+)", path.read_text())
-    }
-    assert named
-    assert [each for each in named if each[1] not in targets] == []
+    assert _offenders(MARKDOWN_FILES, lambda path: _unknown_make_targets(path.read_text())) == []
+
+
+def test_a_make_target_is_compared_whole() -> None:
+    assert _unknown_make_targets("`make test-all`, `make test-anything`, `make test`") == ["test-anything"]
 
 
 def _pins(lock: Path) -> dict[str, set[str]]:
