@@ -361,7 +361,9 @@ class NodeUsage:
                 offered = self.nodes_enforcing_resource(column, rows)
                 fits = np.where(offered, np.minimum(fits, self.free(column, rows) // amount), fits)
         if shape.host_ports and self.profile.checks_ports:
-            fits = np.minimum(fits, np.where(self.nodes_with_port_conflict(shape)[rows], 0, 1))
+            # As one expression, this takes mypy minutes, in which it combines the overloads of numpy.
+            has_free_ports: Mask = ~self.nodes_with_port_conflict(shape)[rows]
+            fits = np.minimum(fits, has_free_ports.astype(np.int64))
         return np.maximum(fits, 0).astype(np.int64)
 
     def count_fitting_pods_at(self, shape: PodShape, row: int, limit: int) -> int:
