@@ -12,7 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from support.paths import REPO
+from ganger.cli.main import HELP_SECTIONS
+from support.paths import REPO, TESTS
+from support.suite.quick import COMMANDS_BY_FILE, CORE
 
 SKIPPING = """
 import pytest
@@ -33,6 +35,22 @@ from support.suite.programs import require_kubectl
 
 def test_one(): require_kubectl()
 def test_other(): require_kubectl()
+"""
+USING_DATABASES = """
+import pytest
+
+@pytest.fixture
+def postgres(): ...
+
+@pytest.fixture
+def database(postgres): ...
+
+@pytest.fixture(params=["sqlite", "postgres"])
+def store(request): ...
+
+def test_directly(postgres): ...
+def test_through_a_fixture(database): ...
+def test_on_both(store): ...
 """
 SAMPLED = """
 import pytest
@@ -158,6 +176,18 @@ def test_missing_or_old_program_is_named_in_one_line_and_fails_ci(version, tmp_p
         "Left out 2 of the tests. To run them, install kubectl 1.32 or newer."
     ]
     assert _pytest(tmp_path, NEEDING_KUBECTL, "true").returncode == pytest.ExitCode.TESTS_FAILED
+
+
+def test_each_command_has_a_file_in_make_test() -> None:
+    commands = [command for section in HELP_SECTIONS.values() for command in section]
+    assert sorted(" ".join(COMMANDS_BY_FILE.values()).split()) == sorted(commands)
+    assert [each for each in (*CORE, *COMMANDS_BY_FILE) if not (TESTS / each).exists()] == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("size", "expected"), [("few", "1 passed, 3 deselected"), ("ci", "4 passed")])
+def test_make_test_leaves_postgres_to_ci(size: str, expected: str, tmp_path: Path) -> None:
+    assert expected in _pytest(tmp_path, USING_DATABASES, "", size=size).stdout
 
 
 def test_unknown_size_is_refused(tmp_path: Path) -> None:

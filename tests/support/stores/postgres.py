@@ -20,6 +20,14 @@ from support.suite.programs import NOT_INSTALLED, POSTGRESQL, find_postgres
 
 _names = itertools.count(1)
 
+_STOP_AND_DELETE = """
+trap '' TERM
+read -r _
+if test -e "$2/postmaster.pid"; then "$1" stop --silent --mode=immediate --pgdata="$2"; fi
+rm -rf "$2"
+"""
+"""Ends a server after a line of input, or when its owner is killed. No signal to the owner reaches either."""
+
 
 class Postgres:
     """A running server with `settings` of its configuration, in a folder of its own."""
@@ -33,9 +41,16 @@ class Postgres:
         # The name is short: a socket's path has 107 bytes at most.
         self.folder = Path(tempfile.mkdtemp(prefix="ganger-pg-", dir=_memory_folder() if in_memory else None))
         self.uri = f"postgresql://postgres:@/postgres?host={self.folder}"  # in libpq's form
-        atexit.register(self.close)
         if self._user:
             shutil.chown(self.folder, self._user)
+        self._guard = subprocess.Popen(
+            ["sh", "-c", _STOP_AND_DELETE, "-", self.programs / "pg_ctl", self.folder],
+            cwd="/",
+            stdin=subprocess.PIPE,
+            start_new_session=True,
+            user=self._user,
+        )
+        atexit.register(self.close)
         self._run("initdb", "--auth=trust", "--encoding=utf8", "--no-sync", "-U", "postgres")
         self.start()
         self.configure(**settings)
@@ -79,9 +94,8 @@ class Postgres:
     def close(self) -> None:
         """Stop the server and delete its folder."""
         atexit.unregister(self.close)
-        if (self.folder / "postmaster.pid").exists():
-            self.stop()
-        shutil.rmtree(self.folder)
+        self._guard.communicate(b"\n")
+        assert self._guard.returncode == 0, f"{self.folder} could not be deleted"
 
     def _run(self, program: str, *arguments: str) -> None:
         command = [self.programs / program, "--pgdata", self.folder, *arguments]

@@ -4,6 +4,7 @@ PostgreSQL, in a browser, of a real kube-apiserver, or with kubectl, helm or Pro
 Loaded by `-p support.suite.plugins` (pyproject.toml). Only HYPOTHESIS_PROFILE=soak draws fresh examples.
 """
 
+import atexit
 import gc
 import os
 import shutil
@@ -11,13 +12,17 @@ import signal
 import tempfile
 from collections import defaultdict
 from collections.abc import Generator, Iterator
+from contextlib import ExitStack
 from itertools import count
+from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
+from support.suite import leftovers
 from support.suite.programs import NO_POD_GROUPS, NOT_INSTALLED
+from support.suite.quick import leads_to_quick_tests
 from support.suite.rounds import SIZE, rounds
 
 # Seeded: a commit is green or red, whoever runs it. How fast the machine is says nothing about a test.
@@ -44,6 +49,9 @@ MEMORY = "/dev/shm"
 
 NEEDED = ("postgres", "browser", "kube-apiserver", "kubectl", "helm", "prometheus", "promtool")
 """Words in the name of a test that CI must run, or in the reason why it was skipped."""
+
+_FIXTURES_OF_REAL_SYSTEMS = frozenset({"chromium", "postgres"})
+"""A test uses one of them directly, through another fixture, or by its name as a parameter."""
 
 
 class NeededMustRun:
@@ -142,11 +150,34 @@ def pytest_configure(config: pytest.Config) -> None:
         config.pluginmanager.register(NeededMustRun(), "needed-must-run")
 
 
+@pytest.hookimpl(tryfirst=True)
+def pytest_sessionstart(session: pytest.Session) -> None:
+    if leftovers.MARK not in os.environ:  # else this is a worker, or a run that a test has started
+        stack = ExitStack()
+        atexit.register(stack.close)  # after the handlers that end the servers of this process in order
+        stack.enter_context(leftovers.swept_afterwards(session.config._tmp_path_factory.getbasetemp()))
+
+
+def _is_chosen_by_name(config: pytest.Config) -> bool:
+    names_file = any(word.endswith(".py") or "::" in word for word in config.args)
+    return bool(names_file or config.getoption("keyword") or config.getoption("--rewrite-golden", False))
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Without a folder, a file or `-k`, the smallest size does not even import the other files."""
+    is_default_run = config.args_source is pytest.Config.ArgsSource.TESTPATHS and not _is_chosen_by_name(
+        config
+    )
+    return True if SIZE == "few" and is_default_run and not leads_to_quick_tests(collection_path) else None
+
+
 def _needs_real_system(item: pytest.Item) -> bool:
     reasons = " ".join(mark.kwargs["reason"] for mark in item.iter_markers("skipif")).lower()
-    return "chromium" in item.fixturenames or any(
-        word in reasons for word in (*NEEDED, NO_POD_GROUPS.lower())
-    )
+    if any(word in reasons for word in (*NEEDED, NO_POD_GROUPS.lower())):
+        return True
+    arguments = item.callspec.params.values() if hasattr(item, "callspec") else ()
+    texts = (each for each in arguments if isinstance(each, str))
+    return not _FIXTURES_OF_REAL_SYSTEMS.isdisjoint([*item.fixturenames, *texts])
 
 
 def _is_slow_case_run(number: int, *, one_in: int = 0, ci_one_in: int = 1) -> bool:
@@ -158,10 +189,7 @@ def _is_slow_case_run(number: int, *, one_in: int = 0, ci_one_in: int = 1) -> bo
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Leave out what is too much for the size, unless tests or their files were chosen by name."""
-    is_chosen = config.getoption("keyword") or any(
-        word.endswith(".py") or "::" in word for word in config.args
-    )
-    if is_chosen or config.getoption("--rewrite-golden", default=False):
+    if _is_chosen_by_name(config):
         return
     numbers: defaultdict[str, Iterator[int]] = defaultdict(count)
     kept, left_out = [], []
