@@ -6,6 +6,7 @@ The result has the names of the unknown path, and a route takes it. If no such p
 import re
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from difflib import SequenceMatcher
+from functools import cache
 from typing import Final, NamedTuple
 
 from ganger.api.kubernetes.resource import Resource
@@ -32,8 +33,8 @@ _WORDS_OF_A_NAME: Final = (2, 4)
 _OF_OBJECTS: Final = ("why", "history", "map", "whatif", "rejections")
 """The questions whose path begins with that of an object."""
 
-QueryParameters = Mapping[str, Sequence[str]]
-"""The names of the query parameters, by the path of each route."""
+QueryParameters = Mapping[str, Callable[[], Sequence[str]]]
+"""By the path of each route, a function that lists its query parameters. To list all of them is slow."""
 Locate = Callable[[str], Awaitable[Ref | None]]
 """Returns the object that a name such as `podgroups/train` means; None if that is not known."""
 
@@ -100,12 +101,13 @@ def _correct_spelling(path: str, templates: Sequence[str], at_least: float = _MI
     """Fill in the template whose segments are all most like those of `path`."""
     typed = path.split("/")
     matches = []
+    similarity = cache(_similarity)  # most templates begin with the same segments
     for template in templates:
         segments = template.split("/")
         if len(segments) != len(typed):
             continue
         pairs = list(zip(typed, segments, strict=True))
-        similarities = [_similarity(word, segment) for word, segment in pairs]
+        similarities = [similarity(word, segment) for word, segment in pairs]
         if min(similarities) >= at_least:
             filled = "/".join(word if segment == _POSITION else segment for word, segment in pairs)
             matches.append((sum(similarities), filled))
@@ -140,8 +142,9 @@ async def _suggest_for_object(
     if not (question or is_whole_name):
         return None
     is_namespace = find_kind(given.kind) is NAMESPACE
-    if is_namespace and "namespace" in routes.get(f"{API_ROOT}/{question}", ()):
-        return Suggestion(f"{API_ROOT}/{question}", f"namespace={given.name}")
+    route = f"{API_ROOT}/{question}"
+    if is_namespace and route in routes and "namespace" in routes[route]():
+        return Suggestion(route, f"namespace={given.name}")
     named = await _complete(given._replace(namespace=given.namespace or namespace), locate)
     if named is None:
         return None
@@ -219,7 +222,7 @@ def _suggest_filter(named: _Named, question: str, routes: QueryParameters) -> Su
     route = f"{API_ROOT}/{question}"
     kind = find_kind(named.kind) or find_recorded_kind(named.kind)
     is_of_job = kind is None or kind.traits.belongs_to_job
-    return Suggestion(route, f"object={named}") if is_of_job and "object" in routes[route] else None
+    return Suggestion(route, f"object={named}") if is_of_job and "object" in routes[route]() else None
 
 
 def _suggest_path_of_object(path: str, named: _Named, question: str) -> Suggestion | None:

@@ -40,7 +40,7 @@ async def with_suggestion(request: Request, error: WrongPath) -> NotFound:
     """Return `error` with the path that the request most likely means, or else with where to look."""
     path, prefix = request.scope["path"], cluster_prefix_of(request)
     routes = _routes_of(request.app)
-    parameters = {each.path: query_parameter_names(each) for each in routes}
+    parameters = {each.path: partial(query_parameter_names, each) for each in routes}
     namespace = request.query_params.get("namespace", "")
     nearest = await find_nearest_path(path, parameters, partial(_locate, request), namespace)
     if nearest and nearest.path != path and (meant := _format_suggestion(request, nearest, routes)):
