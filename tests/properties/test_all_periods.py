@@ -15,13 +15,11 @@ from ganger.audit.all_periods.pages import (
     place_of_cursor,
 )
 from ganger.audit.all_periods.shared_list import SharedPeriodList
-from ganger.audit.story.story import build_story_page
 from ganger.domain import events as ev
-from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import LATEST
-from ganger.history.excerpt import Excerpt
 from ganger.history.times.moments import Moment
 from support.paths import DATA
+from support.questions.lives import life_in_story
 from support.running.whole_node_jobs import Recorded, Scheduled, play
 from support.stores.empty_store import open_new_store
 from support.suite.rounds import rounds
@@ -130,7 +128,7 @@ def test_joined_pages_equal_the_lives(tmp_path, monkeypatch, kind, policy, seed)
         assert [each.position for each in whole] == sorted(each.position for each in whole)
         assert {each.job for each in whole} == set(jobs_in(world.cluster))
         for job in jobs_in(world.cluster):
-            life = build_story_page(Excerpt(world.cluster, Ref.parse(job))).life
+            life = life_in_story(world.cluster, job)
             own = [each for each in whole if each.job == job]
             has_ended = life.state not in ("waiting", "running")
             assert [each.period for each in own] == [*life.periods, *[None] * has_ended]

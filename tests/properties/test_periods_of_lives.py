@@ -13,14 +13,12 @@ import pytest
 
 from ganger.audit.rejection_causes.waits import WaitExaminer
 from ganger.audit.rejections import RejectionFilter, find_rejections
-from ganger.audit.story.story import build_story_page
 from ganger.domain import events as ev
 from ganger.domain.kube.kinds import POD_GROUP
-from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import parse_rfc3339
-from ganger.history.excerpt import Excerpt
 from ganger.history.times.decisions import end_of_decision
 from ganger.why.question import why
+from support.questions.lives import life_in_story
 from support.running.whole_node_jobs import Recorded, Scheduled, play
 from support.stores.empty_store import open_new_store
 from support.suite.rounds import rounds
@@ -86,7 +84,7 @@ def test_periods_agree_with_the_model_and_with_why(tmp_path, kind, policy, seed)
         assert counts
 
         for gang in quiet_times[-1].minimums:
-            life = build_story_page(Excerpt(cluster, Ref.parse(f"PodGroup/{gang}"))).life
+            life = life_in_story(cluster, f"PodGroup/{gang}")
             for seen in (each for each in quiet_times if each.activity_of(gang)):
                 assert_agrees_in_quiet_time(cluster, gang, life, seen)
             for period, following in pairwise(life.periods):
