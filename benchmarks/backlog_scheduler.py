@@ -20,6 +20,7 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any, Final
 
+from benchmarks.control_plane import LEASE, control_plane
 from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.indexed_jobs import (
     GPUS_A_NODE,
@@ -34,7 +35,7 @@ from benchmarks.indexed_jobs import (
 )
 from benchmarks.job_record import JobRecord
 from benchmarks.listed_pods import CREATED, DELETING, RUNNING, SUCCEEDED
-from benchmarks.schedule import LEASE
+from benchmarks.processes import start
 from benchmarks.workbench import cpu_s
 from ganger.domain.events import GroupAttempted, NodesHeld, SchedulerConfigured
 from ganger.domain.events.upcasters import EVENT_READER
@@ -48,8 +49,9 @@ from ganger.store.log import EventLog
 from ganger.testing.manifests import Manifest, node, pod
 from support.api_servers.real_api_server import HOW_TO_INSTALL, has_programs
 from support.api_servers.scripted_api_server import write_kubeconfig
+from support.commands.forking import pid_of
 from support.commands.serving import GANGER
-from support.real_cluster.cluster import RealCluster, node_of, real_cluster
+from support.real_cluster.cluster import RealCluster, node_of
 
 RUNS: Final = sized(3, tiny=1)
 FEW: Final = sized(1_000, tiny=2)
@@ -89,14 +91,14 @@ def _with_backlog(few: int, runs: int) -> list[Row]:
                 starts[few].append(small.cpu_s_a_start())
             starts[many].append(large.cpu_s_a_start())
             print(f"first passes {_last_of(passes)}; a start {_last_of(starts)}", file=sys.stderr)
-    start = {waiting: statistics.median(each) for waiting, each in starts.items()}
+    started = {waiting: statistics.median(each) for waiting, each in starts.items()}
     first = {waiting: statistics.median(each) for waiting, each in passes.items()}
     return [
         Row(
             "P100",
             f"cpu of `schedule` for each started Job, with a hold and {many:,} waiting",
-            f"with {few:,} waiting: {start[few] * 1000:.0f} ms",
-            start[many] / start[few],
+            f"with {few:,} waiting: {started[few] * 1000:.0f} ms",
+            started[many] / started[few],
             THE_COST,
         ),
         Row(
@@ -122,7 +124,7 @@ def sweep(waiting: int) -> Iterator[Sweep]:
         command = [GANGER, *words, str(write_kubeconfig(Path(folder), server.url))]
         with (
             closing(open_store(f"{folder}/log.db", create=True)) as store,
-            subprocess.Popen(command, cwd=folder) as ganger,
+            start(command, cwd=folder) as ganger,
         ):
             try:
                 yield Sweep(server, ganger, EventLog(store, "sweep"))
@@ -151,7 +153,7 @@ def first_pass(ganger: subprocess.Popen[bytes], log: EventLog, entities: int) ->
             break
         position = head
     tried: set[str] = set()
-    cpu = sized(cpu_s(ganger.pid), tiny=0)  # a tiny pass may be over by now, and would cost 0
+    cpu = sized(cpu_s(pid_of(ganger)), tiny=0)  # a tiny pass may be over by now, and would cost 0
     clock = time.perf_counter()
     for _ in polls(ganger, "tried all Jobs"):
         for each in log.events_of_type(GroupAttempted.__name__, after=position):
@@ -160,7 +162,7 @@ def first_pass(ganger: subprocess.Popen[bytes], log: EventLog, entities: int) ->
             tried.add(attempt.entity)
         if len(tried) >= entities:
             break
-    return cpu_s(ganger.pid) - cpu, time.perf_counter() - clock
+    return cpu_s(pid_of(ganger)) - cpu, time.perf_counter() - clock
 
 
 def held_node(log: EventLog) -> str:
@@ -187,7 +189,7 @@ class Sweep:
         server.end(next(number for number, name in server.running_on.items() if name == held))
 
     def cpu_s_a_start(self) -> float:
-        server, held, before = self._server, held_node(self._log), cpu_s(self._ganger.pid)
+        server, held, before = self._server, held_node(self._log), cpu_s(pid_of(self._ganger))
         for _ in range(STARTS // ENDING_TOGETHER):
             elsewhere = [number for number, name in server.running_on.items() if name != held]
             for number in elsewhere[:ENDING_TOGETHER]:
@@ -196,7 +198,7 @@ class Sweep:
             for _ in polls(self._ganger, "started the next Jobs"):
                 if server.start_bound() == ROOM - 1:
                     break
-        used = cpu_s(self._ganger.pid) - before
+        used = cpu_s(pid_of(self._ganger)) - before
         if held_node(self._log) != held:
             raise RuntimeError("the hold has moved")
         return used / STARTS
@@ -282,7 +284,7 @@ def _seconds_ago(seconds: int) -> str:
 
 
 def _new_pod(runs: int) -> Row:
-    with tempfile.TemporaryDirectory() as folder, real_cluster(Path(folder)) as cluster:
+    with tempfile.TemporaryDirectory() as folder, control_plane(Path(folder)) as cluster:
         cluster.create(node("node"))
         taken: dict[str, list[float]] = {"ganger": [], "default-scheduler": []}
         for run in range(runs):
@@ -302,7 +304,7 @@ def _new_pod_while_caches_are_built() -> Row:
     """Bind new Pods with both schedulers in turn, until ganger has cached a record that had no caches."""
     with (
         tempfile.TemporaryDirectory() as folder,
-        real_cluster(Path(folder)) as cluster,
+        control_plane(Path(folder)) as cluster,
         closing(open_store(f"{folder}/record.db", create=True, durable=False)) as store,
     ):
         log, record = EventLog(store, "default"), JobRecord(UNCACHED_EVENTS, end=int(time.time()) * SECOND)
@@ -333,7 +335,7 @@ def seconds_to_bind(cluster: RealCluster, new: Manifest) -> float:
     selector = f"spec.nodeName!=,metadata.name={new['metadata']['name']}"
     query = {"watch": "true", "resourceVersion": "0", "fieldSelector": selector}
     with cluster.client.stream("GET", "/api/v1/namespaces/default/pods", params=query) as watch:
-        start = time.perf_counter()
+        began = time.perf_counter()
         cluster.create(new)
         assert node_of(json.loads(next(watch.iter_lines()))["object"])
-        return time.perf_counter() - start
+        return time.perf_counter() - began

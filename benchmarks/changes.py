@@ -28,7 +28,7 @@ from ganger.store.log import EventLog
 from ganger.testing.manifests import Manifest, node, pod
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from support.paths import DATA
+from support.paths import DATA, REPO
 
 SHAPES: Final = 20
 FEW_JOBS: Final = sized(200, tiny=2 * SHAPES + 1)
@@ -37,15 +37,16 @@ _HURT_JOBS: Final = 2
 """The runs of the first shape are two jobs: those with a `generateName`, and all the others in a row."""
 _HOUR_US: Final = 3_600 * SECOND
 _POOL: Final = ("train-0", "train-1")
-_BUSY_NIGHT: Final = str(DATA / "pruning" / "busy.jsonl.zst")
+_NIGHT: Final = str(
+    sized(DATA / "pruning/busy.jsonl.zst", tiny=REPO / "examples/incidents/ran-yesterday.jsonl")
+)
+_JOB_OF_NIGHT: Final = sized(("job/align", "-n", "speech"), tiny=("podgroup/nightly", "-n", "lab"))
 
 
 def measure() -> list[Row]:
     """Measure the rows of this module."""
     with TemporaryDirectory() as folder:
-        night, why = median_usages(
-            folder, ("changes", "-f", _BUSY_NIGHT), ("why", "job/align", "-n", "speech", "-f", _BUSY_NIGHT)
-        )
+        night, why = median_usages(folder, ("changes", "-f", _NIGHT), ("why", *_JOB_OF_NIGHT, "-f", _NIGHT))
         old, young, many = median_usages(
             folder,
             prepare_store(folder, OLD_EVENTS, FEW_JOBS),

@@ -14,6 +14,7 @@ from typing import Final
 
 from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.mixed_load import NODES, WAITING_GANGS
+from benchmarks.processes import FORKED
 from support.commands.serving import Server
 from support.soak.harness import Harness
 from support.soak.mixed import Measured, serving_full_cluster
@@ -30,7 +31,7 @@ _ROUTE: Final = "/ganger/v1/periods"
 def measure() -> list[Row]:
     """The rows of this module. Each side has a new store, since the load makes its log grow."""
     with tempfile.TemporaryDirectory() as folder:
-        harness = Harness(Path(folder), Postgres)
+        harness = Harness(Path(folder), Postgres, forked=FORKED)
         alone, followed = (_measure_load(harness, followers) for followers in (0, FOLLOWERS))
     if harness.figures.broken:
         raise AssertionError("\n".join(harness.figures.broken))

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from benchmarks.harness import THE_COST, Row, sized
+from benchmarks.processes import FORKED
 from support.soak.harness import NODES as SOAK_NODES
 from support.soak.harness import Harness
 from support.soak.mixed import Measured, serving_full_cluster
@@ -27,7 +28,7 @@ LOADS: Final = {"writers": False, "writers and readers": True}
 def measure() -> list[Row]:
     """The rows of this module."""
     with tempfile.TemporaryDirectory() as folder, closing(Postgres(in_memory=False)) as postgres:
-        harness = Harness(Path(folder), lambda: postgres)
+        harness = Harness(Path(folder), lambda: postgres, forked=FORKED)
         on_file = _measure_loads(harness, harness.new_file_store(), servers=1)
         with harness.database() as store:
             one = _measure_loads(harness, store, servers=1)

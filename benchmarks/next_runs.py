@@ -18,13 +18,13 @@ from typing import Final
 from benchmarks.backlog_scheduler import seconds_to_bind
 from benchmarks.busy_dump import gpu_node, gpu_pod, with_identity
 from benchmarks.busy_store import scheduled
+from benchmarks.control_plane import control_plane
 from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.schedule_memory import scrape
 from ganger.testing.manifests import GPU, Manifest, node, pod
 from ganger.why.waiting.next_run_rounds import NextRunRounds
 from support.api_servers.real_api_server import HOW_TO_INSTALL, free_port, has_programs
 from support.objects.submitted_jobs import cron_job_of, job
-from support.real_cluster.cluster import real_cluster
 
 CRON_JOBS: Final = sized(100, tiny=2)
 FEW_NODES: Final = sized(20, tiny=4)
@@ -77,7 +77,7 @@ def _cpu_s_of_a_test(nodes: int) -> float:
 
 def _new_pod() -> Row:
     taken: dict[str, list[float]] = {"ganger": [], "default-scheduler": []}
-    with TemporaryDirectory() as folder, real_cluster(Path(folder)) as cluster:
+    with TemporaryDirectory() as folder, control_plane(Path(folder)) as cluster:
         cluster.create(*(node(f"node-{number}", gpu=8) for number in range(FEW_NODES)))
         for each in _cron_jobs():
             cluster.client.post("/apis/batch/v1/namespaces/default/cronjobs", json=each).raise_for_status()

@@ -5,7 +5,6 @@ The writers follow a real API server with one further node, so that no long list
 A new Pod is recorded before each request. Costs are the CPU time of ganger, plus that of PostgreSQL.
 """
 
-import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator
@@ -18,11 +17,12 @@ from tempfile import TemporaryDirectory
 from typing import Final
 from urllib.request import urlopen
 
+from benchmarks.control_plane import LEASE, control_plane
 from benchmarks.databases import postgres, postgres_cpu_s
 from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.job_record import JOB_INTERVAL_US, PODS_PER_JOB, JobRecord, job_name
+from benchmarks.processes import start
 from benchmarks.rejections import OLD_EVENTS, YOUNG_EVENTS
-from benchmarks.schedule import LEASE
 from benchmarks.startup import GANGER, Usage, usage_of
 from benchmarks.workbench import cpu_s, peak_mib, serving
 from ganger.domain.kube.times import SECOND
@@ -35,7 +35,8 @@ from ganger.store.log import EventLog
 from ganger.store.retention.sizes import measure_store_size
 from ganger.testing.manifests import node, pod
 from support.api_servers.real_api_server import HOW_TO_INSTALL, has_programs, wait_until
-from support.real_cluster.cluster import RealCluster, node_of, real_cluster
+from support.commands.forking import pid_of
+from support.real_cluster.cluster import RealCluster, node_of
 
 RUNS: Final = sized(5, tiny=1)
 DATABASES: Final = sized(("SQLite", "PostgreSQL"), tiny=("PostgreSQL",))
@@ -58,7 +59,7 @@ def measure_database(database: str) -> Iterator[Row]:
     """Yield the rows of SQLite or PostgreSQL."""
     with ExitStack() as stack:
         folder = Path(stack.enter_context(TemporaryDirectory()))
-        cluster = stack.enter_context(real_cluster(folder))
+        cluster = stack.enter_context(control_plane(folder))
         cluster.create(node("real", labels=_REAL_NODE))
         old = Installation(cluster, database, OLD_EVENTS, stack)
         young = Installation(cluster, database, YOUNG_EVENTS, stack)
@@ -136,8 +137,8 @@ class Installation:
         age_s = int(time.time()) - self._record.created_at(0) // SECOND
         retention = f"{age_s - age_s // PRUNES_PER_RETENTION}s" if prunes else "90d"
         words = "--store", self._location, "record", "--kubeconfig", "admin.kubeconfig", "--retain", retention
-        with subprocess.Popen([sys.executable, "-c", GANGER, *words], cwd=self._cluster.folder) as writer:
-            self.writer_pid = writer.pid
+        with start([sys.executable, "-c", GANGER, *words], cwd=self._cluster.folder) as writer:
+            self.writer_pid = pid_of(writer)
             try:
                 while self._cache_lag() >= MAX_LAG_EVENTS or (
                     prunes and not self._log.position_before_start()
@@ -177,7 +178,7 @@ class Installation:
         init = self.run("db", "upgrade", "--schema-only")
         with self._cluster.ganger(self._location, "--retain", "90d") as scheduler:
             wait_until(lambda: node_of(self._cluster.objects("Pod")[name]), "the Pod is bound")
-            seconds = init.seconds + cpu_s(scheduler.pid) + self._database_cpu_s() - before
+            seconds = init.seconds + cpu_s(pid_of(scheduler)) + self._database_cpu_s() - before
             scheduler.terminate()
             scheduler.wait()
         return seconds

@@ -9,6 +9,7 @@ from playwright.sync_api import Browser, Page, expect
 
 from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.mixed_load import NODES, WAITING_GANGS, WRITES
+from benchmarks.processes import FORKED
 from support.commands.serving import TIMEOUT_S
 from support.pages.browser import browser
 from support.soak.harness import Harness
@@ -28,7 +29,7 @@ def measure() -> list[Row]:
     binding_s: dict[int, list[float]] = {0: [], PAGES: []}
     intervals_s = []
     with tempfile.TemporaryDirectory() as folder, browser() as chromium:
-        harness = Harness(Path(folder), Postgres)
+        harness = Harness(Path(folder), Postgres, forked=FORKED)
         for count in (0, PAGES) * RUNS:
             store = harness.new_file_store()
             with serving_full_cluster(harness, store, 1, nodes=NODES, waiting=WAITING_GANGS) as load:

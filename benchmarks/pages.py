@@ -13,9 +13,11 @@ from urllib.request import Request, urlopen
 from benchmarks.busy_dump import write_dump
 from benchmarks.demo_trace import DEMO_JOBS
 from benchmarks.harness import THE_COST, Row, sized
+from benchmarks.processes import start
 from benchmarks.startup import GANGER, usage_of
 from benchmarks.workbench import cpu_s, serving
 from examples import demo
+from support.commands.forking import pid_of
 
 RUNS = sized(7, tiny=1)
 STARTS = sized(5, tiny=1)
@@ -54,19 +56,19 @@ def first_page() -> list[Row]:
 def _pages_of(file: Path) -> tuple[float, float]:
     """The seconds of cpu from the start of `ganger ui` to its first page; then a page against `why -A`."""
     command = [sys.executable, "-c", GANGER, "ui", "--no-browser", "-f", str(file)]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as server:
+    with start(command, stdout=subprocess.PIPE, text=True) as server:
 
         def cpu_of(url: str) -> float:
-            before = cpu_s(server.pid)
+            before = cpu_s(pid_of(server))
             _fetch(url)
-            return cpu_s(server.pid) - before
+            return cpu_s(pid_of(server)) - before
 
         try:
             assert server.stdout is not None
             root = server.stdout.readline().strip().removesuffix("/ui")
             page = f"{root}/ui?check=all"  # else a slow machine would check fewer jobs
             _fetch(page)
-            return cpu_s(server.pid), cpu_of(page) / cpu_of(f"{root}/ganger/v1/why")
+            return cpu_s(pid_of(server)), cpu_of(page) / cpu_of(f"{root}/ganger/v1/why")
         finally:
             server.terminate()
 
@@ -87,7 +89,7 @@ def _ratio(ours: str, reference: str) -> float:
 
 def _fetch(url: str) -> tuple[float, int]:
     """The seconds to the first byte of the body, and its compressed size."""
-    start = time.perf_counter()
+    began = time.perf_counter()
     with urlopen(Request(url, headers={"Accept-Encoding": "gzip"})) as reply:
         first = reply.read(1)
-        return time.perf_counter() - start, len(first + reply.read())
+        return time.perf_counter() - began, len(first + reply.read())

@@ -6,10 +6,11 @@ import sys
 import tempfile
 from pathlib import Path
 
+from benchmarks.control_plane import control_plane
 from benchmarks.harness import Row, sized
+from benchmarks.processes import output_of
 from support.api_servers.real_api_server import HOW_TO_INSTALL, has_programs
 from support.commands.serving import GANGER
-from support.real_cluster.cluster import real_cluster
 from support.real_cluster.short_jobs import record_short_jobs
 
 JOBS = sized(300, tiny=3)
@@ -21,10 +22,10 @@ def measure() -> list[Row]:
         return []
     with tempfile.TemporaryDirectory() as name:
         store = Path(name) / "ganger.db"
-        with real_cluster(Path(name), controllers="job") as cluster:
+        with control_plane(Path(name), controllers="job") as cluster:
             record_short_jobs(cluster, store, jobs=JOBS, every_s=0.4, most_s=sized(6, tiny=1))
         command = [str(GANGER), "--store", str(store), "plan", "-o", "json"]
-        plan = json.loads(subprocess.run(command, capture_output=True, check=True).stdout)
+        plan = json.loads(output_of(command, stderr=subprocess.PIPE))
     return [
         Row(
             "P85",

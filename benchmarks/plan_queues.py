@@ -14,6 +14,7 @@ from statistics import geometric_mean
 from typing import Any
 
 from benchmarks.harness import Row
+from benchmarks.processes import output_of
 from support.commands.serving import GANGER
 
 SLACK_S = 5
@@ -44,10 +45,9 @@ def measure() -> list[Row]:
 def _plan(record: Path, queues: list[Path]) -> Any:
     with tempfile.TemporaryDirectory() as folder:
         ganger = [str(GANGER), "--store", f"{folder}/ganger.db"]
-        subprocess.run([*ganger, "log", "import", str(record)], capture_output=True, check=True)
+        output_of([*ganger, "log", "import", str(record)], stderr=subprocess.PIPE)
         options = ["--policy=kube-scheduler", "--by=queue", *(f"--queues={each}" for each in queues)]
-        done = subprocess.run([*ganger, "plan", *options, "-o", "json"], capture_output=True, check=True)
-    return json.loads(done.stdout)
+        return json.loads(output_of([*ganger, "plan", *options, "-o", "json"], stderr=subprocess.PIPE))
 
 
 def _means(run: Any) -> dict[str, float]:

@@ -24,6 +24,7 @@ from sqlalchemy import text
 from benchmarks.busy_api_server import RATE, BusyApiServer
 from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.listed_pods import JOB, LIFE, name_of
+from benchmarks.processes import output_of, start
 from benchmarks.workbench import cpu_s, peak_mib, serving
 from ganger.domain.kube.kinds import POD
 from ganger.store.engine import open_store
@@ -31,6 +32,7 @@ from ganger.store.log import EventLog
 from ganger.why.question import why
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
+from support.commands.forking import pid_of
 
 PODS: Final = sized(20_000, tiny=60)
 FEW_PODS: Final = sized(100, tiny=30)
@@ -99,7 +101,7 @@ class RecorderRun:
 
     def __init__(self, folder: Path, server: BusyApiServer, log: EventLog, program: Path) -> None:
         words = "--store log.db --cluster bench record --kubeconfig config".split()
-        self._start = partial(subprocess.Popen, [program, *words], cwd=folder)
+        self._start = partial(start, [program, *words], cwd=folder)
         self._process = self._start()
         self._waiting_pod = "/".join(name_of(server.pods + server.jobs * JOB))
         self.server = server
@@ -146,10 +148,10 @@ class RecorderRun:
         self._wait(lambda: any(event.type == event_type for event in self.log.history(f"Pod/{pod}")))
 
     def cpu_s(self) -> float:
-        return cpu_s(self._process.pid)
+        return cpu_s(pid_of(self._process))
 
     def peak_mib(self) -> float:
-        return peak_mib(self._process.pid)
+        return peak_mib(pid_of(self._process))
 
     def log_bytes(self) -> int:
         with self.log.store.read_transaction() as connection:
@@ -175,9 +177,7 @@ def recording(
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         # An older program refuses a store with today's tables.
-        subprocess.run(
-            [program, "--store", "log.db", "db", "upgrade"], cwd=folder, check=True, capture_output=True
-        )
+        output_of([program, "--store", "log.db", "db", "upgrade"], cwd=folder, stderr=subprocess.PIPE)
         store = stack.enter_context(closing(open_store(str(folder / "log.db"), create=False, read_only=True)))
         server = stack.enter_context(BusyApiServer(pods, jobs, scheduler))
         Thread(target=server.serve_forever).start()

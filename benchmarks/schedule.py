@@ -25,12 +25,14 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from benchmarks import kube
+from benchmarks.control_plane import LEASE, control_plane
 from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.workbench import cpu_s
 from ganger.testing.manifests import Manifest, pod
 from support.api_servers.real_api_server import HOW_TO_INSTALL, free_port, has_programs, wait_until
+from support.commands.forking import pid_of
 from support.commands.serving import GANGER
-from support.real_cluster.cluster import RealCluster, gang_labels, node_of, paused, real_cluster
+from support.real_cluster.cluster import RealCluster, gang_labels, node_of, paused
 
 RUNS: Final = sized(7, tiny=1)
 FEW_NODES: Final = 10
@@ -38,7 +40,6 @@ MANY_NODES: Final = 1_000
 PODS_PER_NODE: Final = sized(10, tiny=1)
 SHORTEST_START_S: Final = 1.0
 """A faster start of kube-scheduler counts as this."""
-LEASE: Final = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/ganger"
 
 
 class _Cost(NamedTuple):
@@ -60,7 +61,7 @@ def binding(nodes: int = kube.NODES, gangs: int = kube.GANGS, runs: int = RUNS) 
     if "BASELINE" in os.environ:
         programs["BASELINE"] = Path(os.environ["BASELINE"])
     costs: dict[str, list[_Cost]] = {name: [] for name in ("kube-scheduler", *programs)}
-    with tempfile.TemporaryDirectory() as folder, real_cluster(Path(folder)) as cluster:
+    with tempfile.TemporaryDirectory() as folder, control_plane(Path(folder)) as cluster:
         _create(cluster, kube.nodes()[:nodes])
         for run in range(runs):
             with cluster.kube_scheduler() as process:
@@ -91,7 +92,7 @@ def binding(nodes: int = kube.NODES, gangs: int = kube.GANGS, runs: int = RUNS) 
 
 def _start(runs: int) -> Row:
     ours, theirs = [], []
-    with tempfile.TemporaryDirectory() as folder, real_cluster(Path(folder)) as cluster:
+    with tempfile.TemporaryDirectory() as folder, control_plane(Path(folder)) as cluster:
         _create(cluster, kube.nodes()[:FEW_NODES])
         for run in range(runs):
             theirs.append(_seconds_to_start(cluster, cluster.kube_scheduler(), "default-scheduler"))
@@ -105,7 +106,7 @@ def _start(runs: int) -> Row:
 
 def _takeover(nodes: int, runs: int) -> Row:
     warm, cold = [], []
-    with tempfile.TemporaryDirectory() as folder, real_cluster(Path(folder)) as cluster:
+    with tempfile.TemporaryDirectory() as folder, control_plane(Path(folder)) as cluster:
         _create(cluster, made := kube.nodes()[:nodes])
         names = [each["metadata"]["name"] for each in made] * PODS_PER_NODE
         _create(cluster, [pod(f"other-{number}", nodeName=name) for number, name in enumerate(names)])
@@ -187,7 +188,7 @@ def _cost_to_bind(cluster: RealCluster, process: subprocess.Popen[bytes], name: 
                 for each in members
             ],
         )
-        cpu_before_s = cpu_s(process.pid)
+        cpu_before_s = cpu_s(pid_of(process))
     start, waiting = time.perf_counter(), set(members)
     bound = {"watch": "true", "fieldSelector": "spec.nodeName!="}
     while waiting:  # the server ends a watch that falls behind
@@ -198,7 +199,7 @@ def _cost_to_bind(cluster: RealCluster, process: subprocess.Popen[bytes], name: 
                     waiting.discard(seen["metadata"]["name"])
                 if not waiting:
                     break
-    cost = _Cost(time.perf_counter() - start, cpu_s(process.pid) - cpu_before_s)
+    cost = _Cost(time.perf_counter() - start, cpu_s(pid_of(process)) - cpu_before_s)
     process.kill()
     cluster.clear(keep_nodes=True)
     return cost

@@ -6,7 +6,6 @@ There is one scrape in each wave. Memory is the resident set after a wave, from 
 """
 
 import socket
-import subprocess
 import sys
 import tempfile
 from http import HTTPStatus
@@ -18,8 +17,10 @@ from urllib.request import urlopen
 from benchmarks.harness import Row, sized
 from benchmarks.indexed_jobs import JOBS, ROOM, JobsApiServer, job_of_pod, key_of, pod_of_job
 from benchmarks.listed_pods import DELETING, RUNNING, SUCCEEDED
+from benchmarks.processes import start
 from ganger.domain.kube.kinds import POD
 from support.api_servers.scripted_api_server import write_kubeconfig
+from support.commands.forking import pid_of
 from support.commands.serving import GANGER
 from support.real_cluster.cluster import node_of
 
@@ -35,13 +36,11 @@ def measure(pods: int = PODS) -> list[Row]:
         with socket.create_server(("127.0.0.1", 0)) as free:
             port = free.getsockname()[1]
         words = f"--store log.db schedule --policy gpu --metrics-port {port} --kubeconfig".split()
-        with subprocess.Popen(
-            [GANGER, *words, write_kubeconfig(Path(folder), server.url)], cwd=folder
-        ) as ganger:
+        with start([GANGER, *words, write_kubeconfig(Path(folder), server.url)], cwd=folder) as ganger:
             try:
                 for ended in range(WAVE, pods + 1, WAVE):
                     _run_wave(server, range(ended - WAVE, ended), port)
-                    resident[ended] = resident_mib(ganger.pid)
+                    resident[ended] = resident_mib(pid_of(ganger))
                     if ended % (5 * WAVE) == 0:
                         print(f"{ended:,} Pods have ended: {resident[ended]:.1f} MiB", file=sys.stderr)
             finally:

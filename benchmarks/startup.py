@@ -10,14 +10,18 @@ from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
 from benchmarks.harness import THE_COST, Row, sized
+from benchmarks.processes import FORKED
 from ganger.store.engine import open_store
 from ganger.testing.manifests import group, node, pod
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
+from support.commands.forking import python
 from support.paths import REPO
 
 RUNS = sized(10, tiny=1)
+WARM_UPS = sized(1, tiny=0)
+"""The first run compiles."""
 REFERENCE = "import numpy, sqlalchemy"
 GANGER = "from ganger.cli.main import main; main()"
 ROWS = (
@@ -34,14 +38,30 @@ print("\\n", code, used.ru_utime + used.ru_stime, used.ru_maxrss, end="")
 """
 """A small parent for a command, since the peak memory of a process is at least that of its parent."""
 
+_IN_A_FORK = """
+import resource, sys
+sys.path.insert(0, "")
+code = 0
+try:
+    exec(sys.argv.pop(1), {"__name__": "__main__"})
+except SystemExit as end:
+    code = end.code or 0
+used = resource.getrusage(resource.RUSAGE_SELF)
+print("\\n", code, used.ru_utime + used.ru_stime, used.ru_maxrss, end="")
+"""
+"""Runs a command itself, and prints the same figures."""
+
 
 def measure() -> list[Row]:
     """`get` and `why` beside the import of numpy and SQLAlchemy, in alternating runs."""
     with TemporaryDirectory() as folder:
         _write_store(folder)
         commands = [(REFERENCE,), *((GANGER, *words) for *_, words in ROWS)]
-        runs = [[usage_of(command, folder).seconds for command in commands] for _ in range(RUNS + 1)]
-    reference, *ours = (median(taken) for taken in zip(*runs[1:], strict=True))  # the first one compiles
+        runs = [
+            [usage_of(command, folder, forked=False).seconds for command in commands]
+            for _ in range(WARM_UPS + RUNS)
+        ]
+    reference, *ours = (median(taken) for taken in zip(*runs[WARM_UPS:], strict=True))
     return [
         Row(
             id=name,
@@ -88,11 +108,14 @@ def median_usages(folder: str, *commands: tuple[str, ...], runs: int = 5) -> Ite
         yield Usage(seconds, median(each.mebibytes for each in usages), usages[0].output)
 
 
-def usage_of(command: Sequence[str], folder: str | Path) -> Usage:
+def usage_of(command: Sequence[str], folder: str | Path, *, forked: bool = FORKED) -> Usage:
     """What Python takes with the code and the arguments of `command`."""
     # pip compiles what it installs, so Python is to compile ganger as well, and to keep that.
     compiling = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
-    words = [sys.executable, "-c", _PARENT, sys.executable, "-c", *command]
+    if forked:
+        words = [*python(), "-c", _IN_A_FORK, *command]
+    else:
+        words = [sys.executable, "-c", _PARENT, sys.executable, "-c", *command]
     printed = subprocess.run(words, cwd=folder, env=compiling, stdout=subprocess.PIPE, check=True).stdout
     output, _, figures = printed.rpartition(b"\n")
     code, seconds, peak = figures.split()

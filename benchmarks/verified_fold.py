@@ -6,7 +6,6 @@ Each program imports the same log into a store of its own. The start of the proc
 
 import os
 import sqlite3
-import subprocess
 import sys
 from contextlib import closing
 from pathlib import Path
@@ -16,6 +15,7 @@ from typing import Final
 
 from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.job_record import JobRecord
+from benchmarks.processes import output_of
 from benchmarks.sample_logs import filled, sample_log
 from ganger.store.engine import open_store
 from ganger.store.files.archive import export_log
@@ -24,6 +24,9 @@ from support.objects.build import VIRTUAL_START_US
 
 EVENTS: Final = sized(100_000, tiny=500)
 RUNS: Final = sized(7, tiny=1)
+
+_ISOLATED: Final = sized(("-I",), tiny=())
+"""Each Python must import its own ganger. A fork takes no options."""
 
 _IMPORT: Final = """
 import sys
@@ -70,7 +73,7 @@ def _ratio(kind: str, baseline: Path) -> float:
         exported = _write_log(kind, Path(folder))
         ours, theirs = (Path(sys.executable), Path(folder, "ours.db")), (baseline, Path(folder, "theirs.db"))
         for python, store in (ours, theirs):
-            subprocess.run([python, "-I", "-c", _IMPORT, store, exported], check=True)
+            output_of([python, *_ISOLATED, "-c", _IMPORT, store, exported])
         pairs = [(_fold_s(*ours), _fold_s(*theirs)) for _ in range(RUNS)]
     return median(own for own, _ in pairs) / median(other for _, other in pairs)
 
@@ -93,4 +96,4 @@ def _write_log(kind: str, folder: Path) -> Path:
 def _fold_s(python: Path, store: Path) -> float:
     with closing(sqlite3.connect(store)) as connection, connection:
         connection.execute("DELETE FROM snapshots")
-    return float(subprocess.check_output([python, "-I", "-c", _FOLD, store]))
+    return float(output_of([python, *_ISOLATED, "-c", _FOLD, store]))

@@ -9,9 +9,11 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
+from benchmarks.processes import start
 from benchmarks.startup import GANGER
 from ganger.store.engine import Store, open_store
 from ganger.testing.manifests import Manifest, group, pod
+from support.commands.forking import pid_of
 
 
 @contextmanager
@@ -32,11 +34,11 @@ def serving(
     where = "--store", store, "--cluster", cluster
     ganger = [sys.executable, "-c", GANGER] if program is None else [program]
     command = [*ganger, *where, "serve", "--port", "0", *options]
-    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as server:
+    with start(command, stderr=subprocess.PIPE, text=True) as server:
         try:
             assert server.stderr is not None
             yield (
-                server.pid,
+                pid_of(server),
                 int(next(line for line in server.stderr if "serving" in line).rpartition(":")[2]),
             )
         finally:

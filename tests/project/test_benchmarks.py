@@ -9,13 +9,16 @@ import shutil
 import signal
 import sys
 from collections import Counter
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from benchmarks.__main__ import MODULES, main
+from benchmarks.control_plane import LENT_PLANE
 from benchmarks.harness import THE_COST, Row, sized
 from support.api_servers.real_api_server import needs_assets
+from support.api_servers.shared_planes import shared_api_server
 from support.commands import forking
 from support.commands.serving import GANGER
 from support.pages.browser import NAMES
@@ -86,6 +89,18 @@ def inputs_of(name: str, folder: Path) -> dict[str, str]:
     return {}
 
 
+@pytest.fixture
+def lent(name: str, tmp_path: Path) -> Iterator[dict[str, str]]:
+    """The variables that lend a benchmark our warm process, and a control plane if it needs one."""
+    variables = forking.lend_warm_process()
+    if needs_assets not in NEEDS.get(name, ()):
+        yield variables
+        return
+    (folder := tmp_path / "plane").mkdir()
+    with shared_api_server(folder):
+        yield variables | {LENT_PLANE: str(folder)}
+
+
 @pytest.mark.parametrize("name", MODULES)
 def test_a_benchmark_can_be_imported(name: str) -> None:
     assert callable(importlib.import_module(f"benchmarks.{name}").measure)
@@ -94,10 +109,10 @@ def test_a_benchmark_can_be_imported(name: str) -> None:
 @pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="the benchmarks read the cost of processes from Linux")
 @pytest.mark.parametrize("name", [pytest.param(name, marks=NEEDS.get(name, ())) for name in MODULES])
-def test_a_benchmark_gives_its_rows_at_a_tiny_size(name: str, tmp_path: Path) -> None:
+def test_a_benchmark_gives_its_rows_at_a_tiny_size(name: str, lent: dict[str, str], tmp_path: Path) -> None:
     variables = {key: value for key, value in os.environ.items() if not key.startswith(OWN_SETTINGS)}
     variables |= {"BENCH_SIZE": "tiny", "PYTHONPATH": str(TESTS), "XDG_CACHE_HOME": str(tmp_path / "cache")}
-    variables |= inputs_of(name, tmp_path / "inputs")
+    variables |= lent | inputs_of(name, tmp_path / "inputs")
     result = tmp_path / "rows.json"
 
     with forking.Forked(["-c", MEASURE, REPO, name, result], cwd=tmp_path, env=variables) as benchmark:

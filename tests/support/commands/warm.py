@@ -100,10 +100,15 @@ def adopt_stand_in(connection: socket.socket) -> list[str]:
 
 
 def run_python(words: list[str]) -> None:
-    """As `python -c CODE ...` or `python FILE ...`."""
+    """As `python -c CODE ...`, `python -m MODULE ...` or `python FILE ...`."""
+    sys.path[:0] = filter(None, os.environ.get("PYTHONPATH", "").split(os.pathsep))
     if words[0] == "-c":
         sys.argv = ["-c", *words[2:]]
         exec(words[1], {"__name__": "__main__"})
+    elif words[0] == "-m":
+        sys.argv = words[1:]
+        sys.path.insert(0, str(Path.cwd()))
+        runpy.run_module(words[1], run_name="__main__", alter_sys=True)
     else:
         sys.argv = words
         sys.path.insert(0, str(Path(words[0]).parent))

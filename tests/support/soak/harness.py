@@ -1,6 +1,7 @@
 """What a scenario works with: stores and servers that end with it, chance, a time limit, and its figures."""
 
 import json
+import os
 import subprocess
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -16,6 +17,7 @@ import httpx2
 import psutil
 
 from ganger.testing.manifests import Manifest, group, node, pod
+from support.commands.forking import pid_of, python
 from support.commands.serving import GANGER, Server, serving
 from support.soak.acknowledged import Acknowledged, Change
 from support.soak.clients import groups_path, pods_path
@@ -38,6 +40,7 @@ class Harness:
 
     With `rounds`, there are so many, however long they take.
     `postgres` gives the server that has the databases; it is called only if one is needed.
+    With `forked`, commands and servers are forks, as `forking.py` describes them.
     """
 
     def __init__(
@@ -48,6 +51,7 @@ class Harness:
         seed: int = 1,
         seconds: float = 0.0,
         rounds: int | None = None,
+        forked: bool = False,
     ) -> None:
         self.seed = seed
         self.random = Random(seed)
@@ -56,6 +60,7 @@ class Harness:
         self.folder = folder
         self._until = time.monotonic() + seconds
         self._rounds = rounds
+        self._forked = forked and "GANGER" not in os.environ
         self._names = count(1)
 
     def rounds(self, least: int = 1) -> Iterator[int]:
@@ -91,6 +96,8 @@ class Harness:
         self, store: str, *words: str, given: str = "", through: Sequence[str] = ()
     ) -> subprocess.CompletedProcess[bytes]:
         """Run `ganger`, which reads `given`; what it prints is kept."""
+        if self._forked and not through:
+            through = python()
         command = [*through, str(GANGER), "--store", store, *words]
         return subprocess.run(
             command, cwd=self.folder, input=given.encode(), stdout=subprocess.PIPE, check=False
@@ -100,8 +107,9 @@ class Harness:
     def serving(self, store: str, *words: str, through: Sequence[str] = ()) -> Iterator[Server]:
         """A server of `store`, whose memory is measured and whose log has to be free of tracebacks."""
         ended = Event()
-        with serving(self.folder, *words, store=store, through=through) as server:
-            measuring = Thread(target=self._measure, args=(server.process.pid, ended))
+        is_fork = self._forked and not through
+        with serving(self.folder, *words, store=store, through=None if is_fork else through) as server:
+            measuring = Thread(target=self._measure, args=(pid_of(server.process), ended))
             measuring.start()
             try:
                 yield server

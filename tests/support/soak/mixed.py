@@ -18,6 +18,7 @@ import httpx2
 import psutil
 
 from ganger.testing.manifests import Manifest, group, node, pod
+from support.commands.forking import pid_of
 from support.commands.serving import TIMEOUT_S, Server
 from support.soak.acknowledged import Acknowledged
 from support.soak.clients import TRY_AGAIN, groups_path, pods_path, writing
@@ -99,7 +100,7 @@ class MixedLoad:
         return measured
 
     def _cpu_s(self) -> float:
-        return sum(sum(psutil.Process(each.process.pid).cpu_times()[:2]) for each in self.servers)
+        return sum(sum(psutil.Process(pid_of(each.process)).cpu_times()[:2]) for each in self.servers)
 
     def _probe(self, measured: Measured, ended: Event) -> None:
         while not (measured.binding_s and ended.wait(_PROBE_PAUSE_S)):
