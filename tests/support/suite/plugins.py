@@ -22,7 +22,7 @@ from hypothesis.internal.conjecture import providers
 
 from support.suite import leftovers
 from support.suite.programs import NO_POD_GROUPS, NOT_INSTALLED
-from support.suite.quick import leads_to_quick_tests
+from support.suite.quick import LONGEST, leads_to_quick_tests
 from support.suite.rounds import SIZE, rounds
 
 # Seeded: a commit is green or red, whoever runs it. How fast the machine is says nothing about a test.
@@ -199,4 +199,4 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         is_run = mark is None or _is_slow_case_run(number, **mark.kwargs)
         (kept if is_run and not (SIZE == "few" and _needs_real_system(item)) else left_out).append(item)
     config.hook.pytest_deselected(items=left_out)
-    items[:] = kept
+    items[:] = sorted(kept, key=lambda item: item.path.name != LONGEST)  # or the run would end with it alone

@@ -1,4 +1,4 @@
-"""Finds PostgreSQL and kubectl, which `make test` uses if they are installed."""
+"""Finds PostgreSQL and kubectl, without which their tests are skipped."""
 
 import os
 import re

@@ -4,6 +4,9 @@ from pathlib import Path
 
 from support.paths import TESTS
 
+LONGEST = "test_reducer_determinism.py"
+"""This one test takes a third of the time, so it starts first."""
+
 CORE = (
     "api/test_history_route.py",
     "crash",
@@ -11,7 +14,7 @@ CORE = (
     "history",
     "replay",
     "store",
-    "test_reducer_determinism.py",
+    LONGEST,
     "worker",
 )
 """The state machine, the store, the worker, the history, the replay and the stateful test."""
