@@ -4,12 +4,14 @@ import os
 import re
 import subprocess
 import sys
+from collections.abc import Sequence
 from contextlib import chdir
 from pathlib import Path
 
 import pytest
 
 from examples.demo import simulate_trace
+from support.commands.forking import python
 from support.suite.rounds import SIZE
 
 pytestmark = pytest.mark.slow
@@ -17,10 +19,10 @@ pytestmark = pytest.mark.slow
 ROOT = Path(__file__).parents[2]
 
 
-def run(folder: Path, *arguments: str, code: int = 0) -> subprocess.CompletedProcess[str]:
-    """Python with `arguments`, in `folder`, which has to exit with `code`."""
+def run(folder: Path, command: Sequence[str], code: int = 0) -> subprocess.CompletedProcess[str]:
+    """Run `command` in `folder`. It has to exit with `code`."""
     done = subprocess.run(
-        [sys.executable, *arguments],
+        command,
         cwd=folder,
         env={**os.environ, "PYTHONPATH": str(ROOT)},
         capture_output=True,
@@ -33,13 +35,11 @@ def run(folder: Path, *arguments: str, code: int = 0) -> subprocess.CompletedPro
 
 def ganger(folder: Path, store: str, *arguments: str, code: int = 0) -> str:
     """What `ganger` prints."""
-    return run(
-        folder, "-c", "from ganger.cli.main import main; main()", "--store", store, *arguments, code=code
-    ).stdout
+    return run(folder, [*python(), "-m", "ganger", "--store", store, *arguments], code).stdout
 
 
 def test_demo_prints_a_rejection_its_history_and_a_replay(tmp_path: Path) -> None:
-    done = run(tmp_path, "-m", "examples.demo")
+    done = run(tmp_path, [sys.executable, "-m", "examples.demo"])
 
     start, why, history, replay = (" ".join(part.split()) for part in re.split(r"\n\d\. ", done.stdout))
     assert "20 jobs: 6 single Pods and 14 gangs. 14 of the gangs started." in start

@@ -2,13 +2,13 @@
 
 import json
 import re
+import shlex
 import subprocess
-import sys
 
 import pytest
 
 from ganger.testing import configuration, group, node, pod
-from support.commands.forking import search_path
+from support.commands.forking import python, search_path
 from support.commands.walkthrough import python_blocks
 from support.paths import REPO
 
@@ -55,7 +55,7 @@ def test_the_commands_succeed_and_the_regression_test_of_the_page_passes(tmp_pat
         for each in commands
         if each != DAMAGED
     ]
-    done = run("\n".join([*commands, f"'{sys.executable}' -m pytest -q test_incident.py"]), tmp_path)
+    done = run("\n".join([*commands, f"{shlex.join(python())} -m pytest -q test_incident.py"]), tmp_path)
     assert "2 passed" in done.stdout, done.stdout
     imported, exported, replayed, stepped = re.findall(r"\b[0-9a-f]{64}\b", done.stdout)
     assert imported != exported == replayed == stepped
@@ -75,9 +75,8 @@ def test_an_edited_plugin_gives_the_divergence_of_the_page(tmp_path):
     (tmp_path / "all.json").write_text(
         json.dumps({"apiVersion": "v1", "kind": "List", "items": nodes + gang})
     )
-    script = f"""
+    script = """
         export PYTHONPATH=$PWD
-        ganger() {{ '{sys.executable}' -B -m ganger "$@"; }}
         ganger config set -f config.json
         ganger apply -f all.json
         ganger run --until-settled --virtual-time

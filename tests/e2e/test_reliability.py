@@ -18,7 +18,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture
 def harness(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Harness]:
-    return Harness(tmp_path, lambda: request.getfixturevalue("postgres"))
+    return Harness(tmp_path, lambda: request.getfixturevalue("postgres"), forked=True)
 
 
 def test_killed_server_loses_no_acknowledged_write(harness: Harness) -> None:

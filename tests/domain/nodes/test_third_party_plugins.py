@@ -38,6 +38,7 @@ from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
 from ganger.worker.pool import Pool
+from support.commands import forking
 from support.comparing.placing import place_one_by_one
 from support.objects.build import VIRTUAL_START_US, Manifest, group, node, pod
 from support.objects.clusters import Cluster as Drawn
@@ -292,11 +293,13 @@ class Project(NamedTuple):
     folder: Path
     package: Path
 
-    def python(self, *arguments: str, code: int = 0, installed: bool = True) -> CompletedProcess[str]:
+    def python(
+        self, *arguments: str, code: int = 0, installed: bool = True, forked: bool = True
+    ) -> CompletedProcess[str]:
         """Run Python, which must end with `code`."""
         path = str(self.package) if installed else ""
         done = subprocess.run(
-            [sys.executable, *arguments],
+            [*(forking.python() if forked else [sys.executable]), *arguments],
             cwd=self.folder,
             env={**os.environ, "PYTHONPATH": path, "GANGER_STORE": "ganger.db"},
             capture_output=True,
@@ -306,10 +309,12 @@ class Project(NamedTuple):
         assert done.returncode == code, done.stdout + done.stderr
         return done
 
-    def ganger(self, line: str, *, code: int = 0, installed: bool = True) -> CompletedProcess[str]:
+    def ganger(
+        self, line: str, *, code: int = 0, installed: bool = True, forked: bool = True
+    ) -> CompletedProcess[str]:
         """Run a command line of `ganger`."""
         main = "from ganger.cli.main import main; main()"
-        return self.python("-c", main, *line.split(), code=code, installed=installed)
+        return self.python("-c", main, *line.split(), code=code, installed=installed, forked=forked)
 
 
 @pytest.fixture(scope="module")
@@ -331,13 +336,15 @@ def project(package: Path, tmp_path_factory: pytest.TempPathFactory) -> Project:
 @pytest.mark.slow
 def test_example_tests_from_the_plugin_docs_pass(package: Path, tmp_path: Path) -> None:
     (tmp_path / "test_team_nodes.py").write_text(TEST)
-    told = Project(tmp_path, package).python("-m", "pytest", "-q", "-p", "no:cacheprovider", "--rootdir", ".")
+    told = Project(tmp_path, package).python(
+        "-m", "pytest", "-q", "-p", "no:cacheprovider", "--rootdir", ".", forked=False
+    )
     assert f"{TEST.count('def test_')} passed" in told.stdout
 
 
 @pytest.mark.slow
 def test_installed_plugin_package_works_in_why_config_and_replay(project: Project) -> None:
-    told = project.ganger("why podgroup/job", code=1).stdout
+    told = project.ganger("why podgroup/job", code=1, forked=False).stdout
     assert EXPLANATION in told
     details = project.ganger("why podgroup/job --level 2", code=1).stdout
     assert "0/2 nodes are available: 2 node(s) were reserved for another team." in details
