@@ -8,6 +8,7 @@ import sys
 import sysconfig
 import zipfile
 from collections.abc import Iterator
+from importlib.util import cache_from_source
 from pathlib import Path
 
 import pytest
@@ -136,7 +137,19 @@ def _install(environment: Path, *what: str) -> Path:
     (site / "dependencies.pth").write_text(sysconfig.get_path("purelib"))
     pip = [python, "-m", "pip", "install", "--no-cache-dir", "--no-compile", *OFFLINE]
     subprocess.run([*pip, *what], cwd=environment, env=GIT, check=True)
+    _reuse_bytecode(site / "ganger", REPO / "ganger")
     return python
+
+
+def _reuse_bytecode(package: Path, ours: Path) -> None:
+    """Give each module that equals ours our bytecode, since compiling takes longer than all else."""
+    for module in package.rglob("*.py"):
+        original = ours / module.relative_to(package)
+        bytecode = Path(cache_from_source(original))
+        if bytecode.exists() and original.exists() and original.read_bytes() == module.read_bytes():
+            shutil.copystat(original, module)  # bytecode is valid for one time of its source
+            (module.parent / "__pycache__").mkdir(exist_ok=True)
+            shutil.copy(bytecode, module.parent / "__pycache__")
 
 
 @pytest.fixture
@@ -189,6 +202,8 @@ def test_ganger_why_works_when_pip_installed_from_git(repository: Path, project:
 
 
 def test_ganger_why_works_from_an_editable_install(clone: Path, project: Path) -> None:
+    for folder in (*FOLDERS, "ganger"):
+        _reuse_bytecode(clone / folder, REPO / folder)
     _check_why_command(_install(project / "environment", "--editable", str(clone)), project)
 
 
