@@ -7,6 +7,7 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 from types import ModuleType
 from typing import Any
@@ -26,6 +27,7 @@ from ganger.api.schemas import request_body_schema
 from ganger.domain.events import PAYLOADS, VERSIONS
 from ganger.domain.events.envelope import Draft, canonical_json
 from ganger.domain.events.upcasters import encode_event_for_append
+from ganger.store.engine import open_store
 from support.objects.build import VIRTUAL_START_US
 from support.objects.two_tenants import simulate
 from support.paths import DATA, REPO
@@ -341,8 +343,14 @@ def test_each_media_type_of_a_patch_has_an_object_schema_with_a_name(document: J
     assert [each["type"] for each in schemas.values()] == ["object"] * len(content)
 
 
-def _generated_models(document: Json, folder: Path, monkeypatch: pytest.MonkeyPatch) -> ModuleType:
-    file = folder / "generated_models.py"
+@pytest.fixture(scope="module")
+def models(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ModuleType]:
+    """The module that a generator of clients makes of the document."""
+    file = tmp_path_factory.mktemp("client") / "generated_models.py"
+    with closing(open_store(file.with_name("ganger.db"), create=True, durable=False)) as store:
+        api = Api(store)
+        with closing(api.clusters):
+            document = api.get("/openapi.json")
     generate(
         json.dumps(document),
         input_file_type=InputFileType.OpenAPI,
@@ -354,7 +362,8 @@ def _generated_models(document: Json, folder: Path, monkeypatch: pytest.MonkeyPa
         set_default_enum_member=True,
         formatters=[],
     )
-    return _imported(file, monkeypatch)
+    with pytest.MonkeyPatch.context() as patch:
+        yield _imported(file, patch)
 
 
 def _imported(file: Path, monkeypatch: pytest.MonkeyPatch) -> ModuleType:
@@ -366,10 +375,7 @@ def _imported(file: Path, monkeypatch: pytest.MonkeyPatch) -> ModuleType:
 
 
 @pytest.mark.slow
-def test_a_generated_client_reads_an_attempt_with_its_types(
-    api: Api, document: Json, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    models = _generated_models(document, tmp_path, monkeypatch)
+def test_a_generated_client_reads_an_attempt_with_its_types(api: Api, models: ModuleType) -> None:
     _refuse_train(api)
 
     page = models.LogPage.model_validate_json(api.client.get(f"{TRAIN}/history").content)
@@ -393,9 +399,9 @@ def test_a_generated_client_reads_an_attempt_with_its_types(
 
 @pytest.mark.slow
 def test_a_generated_client_creates_a_gang_and_a_tree_and_mypy_accepts_it(
-    api: Api, document: Json, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    api: Api, models: ModuleType, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    models = _generated_models(document, tmp_path, monkeypatch)
+    shutil.copy(models.__file__, tmp_path)
     file = Path(shutil.copy(DATA / "generated_client" / "program.py", tmp_path))
     program, client = _imported(file, monkeypatch), api.client
 
