@@ -6,6 +6,7 @@ import pytest
 
 from ganger.testing.manifests import node, pod
 from support.api_servers import shared_planes
+from support.api_servers.admission_policies import enforce_policy
 from support.api_servers.real_api_server import needs_assets, wait_until
 from support.api_servers.shared_planes import shared_api_server
 
@@ -44,6 +45,14 @@ def test_shared_api_server_is_reused_and_reset_between_tests(tmp_path: Path) -> 
             server.post(WIDGETS, widget)
             server.client.patch(f"{NAMESPACES}/default", json=label, headers=merge).raise_for_status()
     assert len(urls) == 1
+
+
+def test_an_admission_policy_is_out_of_force_for_the_next_user(tmp_path: Path) -> None:
+    with shared_api_server(tmp_path) as first:
+        enforce_policy(first.client, "none", "pods", {"expression": "false"})
+    with shared_api_server(tmp_path) as second:
+        assert second.url == first.url
+        second.post(f"{NAMESPACES}/default/pods", pod("p"))
 
 
 def test_concurrent_users_get_separate_api_servers_that_stop_when_idle(

@@ -204,7 +204,7 @@ def bare_api_server(folder: Path, *, has_accounts: bool, gates: Gates) -> Iterat
             verify=_tls_context(folder / "ca.crt"),
         )
         with client:
-            wait_until(lambda: _is_ready(client), "kube-apiserver is ready")
+            wait_until(lambda: _is_ready(client), "kube-apiserver is ready", backs_off=True)
             yield RealApiServer(url, {"certificate-authority": str(folder / "ca.crt")}, client, etcd, gates)
 
 
@@ -242,12 +242,13 @@ def _write_kubeconfig(folder: Path, server: RealApiServer) -> Path:
     return folder / "admin.kubeconfig"
 
 
-def wait_until(condition: Callable[[], object], what: str) -> None:
-    """Wait for a program of the control plane."""
-    until = time.monotonic() + TIMEOUT_S
+def wait_until(condition: Callable[[], object], what: str, *, backs_off: bool = False) -> None:
+    """Wait for a program of the control plane. With `backs_off`, ask less often the longer it takes."""
+    began = time.monotonic()
     while not condition():
-        assert time.monotonic() < until, f"timed out before {what}; the logs are beside ca.crt"
-        time.sleep(0.05)
+        waited_s = time.monotonic() - began
+        assert waited_s < TIMEOUT_S, f"timed out before {what}; the logs are beside ca.crt"
+        time.sleep(min(0.05 + waited_s / 10, 0.25) if backs_off else 0.05)
 
 
 def _tls_context(authority: Path) -> ssl.SSLContext:

@@ -16,6 +16,7 @@ from typing import Any
 import httpx2
 import pytest
 
+from support.api_servers.admission_policies import enforce_policy, lift_policy
 from support.api_servers.real_api_server import (
     TIMEOUT_S,
     Gates,
@@ -33,7 +34,8 @@ IDLE_S = 60
 
 _OWN_LEASE = "/registry/leases/kube-system/apiserver-"
 _DEFINITIONS = "/registry/apiextensions.k8s.io/customresourcedefinitions/"
-_ADMISSION = ("/registry/validating", "/registry/mutating")
+_POLICIES = "/registry/validatingadmissionpolic"
+_OTHER_ADMISSION = ("/registry/validatingwebhook", "/registry/mutating")
 _DISCOVERY = ("application/json", "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList")
 _IN_ONE_TRANSACTION = 128
 
@@ -53,14 +55,18 @@ class _Plane:
             self.end = stack.pop_all().close
 
     def reset(self) -> bool:
-        """Empty the cluster. Return False after an admission policy or webhook, which may stay cached."""
+        """Empty the cluster. Return False after a webhook or a mutating policy, which may stay cached."""
         keys = self._read_etcd().keys() - self._at_start.keys()
-        if any(key.startswith(_ADMISSION) for key in keys):
+        if any(key.startswith(_OTHER_ADMISSION) for key in keys):
             return False
         groups = {key.removeprefix(_DEFINITIONS).partition(".")[2] for key in keys if _DEFINITIONS in key}
         wait_until(
             lambda: not self._restore() and not any(map(self._serves_group, groups)), "the cluster is empty"
         )
+        if any(key.startswith(_POLICIES) for key in keys):
+            # The server loads changes of policies in their order. So with this one, it has the deletions.
+            enforce_policy(self.server.client, "last", "configmaps")
+            lift_policy(self.server.client, "last")
         return True
 
     def _restore(self) -> bool:

@@ -267,7 +267,7 @@ class RealCluster:
             self.act_as_kubelets(pods := self.objects("Pod"))
             return holds(pods)
 
-        wait_until(is_reached, what)
+        wait_until(is_reached, what, backs_off=True)
         return pods
 
     def _request(self, method: str, path: str, body: object = None, *, may_be_gone: bool = False) -> Any:
