@@ -11,9 +11,10 @@ import pytest
 import zstandard
 
 from support.commands.cli_world import SETTINGS
+from support.commands.forking import python
 
 MEMORY = 1536 << 20
-"""Bytes of address space; ganger without a file takes a fifth of it."""
+"""Bytes of address space; ganger without a file takes a quarter of it."""
 
 LIMITED = f"""
 import resource, sys
@@ -39,7 +40,7 @@ def refusal(folder: Path, *words: str) -> str:
     """The one line with which a command line fails, with little memory."""
     settings = {name: value for name, value in os.environ.items() if name not in SETTINGS}
     told = subprocess.run(
-        [sys.executable, "-c", LIMITED, *words],
+        [*python(), "-c", LIMITED, *words],
         cwd=folder,
         env={**settings, "OPENBLAS_NUM_THREADS": "1"},
         capture_output=True,
