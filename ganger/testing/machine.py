@@ -37,6 +37,7 @@ from ganger.domain.state.state import State
 from ganger.interpreting.admission.configuration.write import dump_configuration
 from ganger.interpreting.describing.event_summaries import summarize_event
 from ganger.replay.sources import StoredLog
+from ganger.store.chain import EMPTY_HEAD
 from ganger.store.engine import Store
 from ganger.store.errors import CommitConflict
 from ganger.store.snapshots import Snapshots
@@ -116,6 +117,8 @@ class ClusterMachine(RuleBasedStateMachine):
         self._ends_as_earlier_run = False
         """Whether it raises the error of an earlier run with the same steps, which has that run's log."""
         self._rules = RuleCheck()
+        self._folded = EMPTY_HEAD, State()
+        """The last head up to which the whole log was checked, and its State. Many steps write nothing."""
         self._temporary = ExitStack()
         self.clock = VirtualClock(VIRTUAL_START_US)
         self.store = self._open_temporary_store() if store is None else store
@@ -382,12 +385,20 @@ class ClusterMachine(RuleBasedStateMachine):
 
     @invariant()
     def the_log_folds_to_the_state(self) -> None:
-        folded = fold(State(), events_of(self._log))
+        head = self.cluster.log.head()
+        checked, folded = self._folded
+        if head != checked:
+            folded = fold(State(), events_of(self._log))
         self._assert_equal_states("Folding the log does not give the running State.", folded, "from the log")
         verified = verify_log(self.cluster.log).position
         self._assert_equal(
             "The State is not at the end of the log.", "position", self.state.position, verified
         )
+        if head != checked:
+            self._assert_batches_are_whole()
+            self._folded = head, folded
+
+    def _assert_batches_are_whole(self) -> None:
         lines, sizes = [decode_line(each.line) for each in self.cluster.log.read()], Counter[int]()
         for line in lines:
             self._assert_equal("A batch is not whole.", "index", line.index, sizes[line.batch], line.position)
