@@ -11,6 +11,7 @@ from ganger.domain.errors import Refused
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.phrase import always_visible
 from ganger.history.times.moments import Moment
+from ganger.history.times.present import present_time
 from ganger.interpreting.findings.edits import Edit
 from ganger.interpreting.findings.finding import Finding, Remedy
 from ganger.store.bounded_store import BoundedStore
@@ -76,7 +77,7 @@ class FoundHelp(NamedTuple):
 
 
 class HelpCache:
-    """Explains the objects of `cluster`, and caches what would have helped them at past moments."""
+    """Explains the objects of `cluster`, and caches what would help at moments that can be asked again."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
@@ -115,9 +116,17 @@ class _CachedSearch:
             found = find(budget)
             return found._replace(findings=[_with_edits_as_manifests(case, each) for each in found.findings])
 
-        answer = self._answers.get(self._at and (case.ref, self._at), search, self._unwanted)
+        answer = self._answers.get(self._key_of(case), search, self._unwanted)
         self.remedies = answer.remedies
         return answer
+
+    def _key_of(self, case: Case) -> Hashable | None:
+        """Return None if the moment does not come again. That of a file or of an ended record does."""
+        if self._at is not None:
+            return case.ref, self._at
+        if present_time(case.cluster) != case.now:
+            return None
+        return case.ref, case.cluster.log.position_before_start(), case.state.position, case.now
 
 
 def _with_edits_as_manifests(case: Case, finding: Finding) -> Finding:

@@ -139,6 +139,25 @@ def test_pages_reuse_the_cached_remedy_search_of_the_why_route(
     assert not search.called
 
 
+def test_pages_repeat_the_remedy_search_only_after_an_event_or_at_another_time(
+    api: Api, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def is_searched() -> bool:
+        search.reset_mock()
+        assert "Would help" in api.client.get("/ui/namespaces/default/pods/p").text
+        return search.called
+
+    search = Mock(wraps=job_search.search_changes_on)
+    monkeypatch.setattr(job_search, "search_changes_on", search)
+    api.served.cluster.apply([node("n1", cpu="1"), pod("p", cpu="2")])
+    api.settle()
+    assert (is_searched(), is_searched()) == (True, False)
+    api.post(NODES, node("n2", cpu="1"))
+    assert (is_searched(), is_searched()) == (True, False)
+    api.clock.advance_to(api.clock.now() + SECOND)
+    assert is_searched()
+
+
 @pytest.mark.parametrize(
     ("key", "abandoned", "others", "expected"),
     [
