@@ -6,7 +6,8 @@ from contextlib import contextmanager
 
 from playwright.sync_api import Browser, sync_playwright
 
-NAMES = ("chromium", "chromium-browser", "google-chrome", "google-chrome-stable")
+NAMES = ("chromium-headless-shell", "chromium", "chromium-browser", "google-chrome", "google-chrome-stable")
+"""The first has no user interface of its own, so it opens a page for a third of the CPU."""
 
 FEATURES = (
     # Chromium turns its allocator GWP-ASan on in a few starts, at random. That can give a string an odd
