@@ -43,6 +43,7 @@ providers._get_local_constants = lambda: providers._local_constants
 
 os.environ.setdefault("PYTEST_TIMEOUT", str(rounds(600, full=1800)))  # seconds for each test
 os.environ.setdefault("GOGC", "300")  # control planes live for seconds, and need not collect garbage so often
+os.environ.setdefault("GOMAXPROCS", "1")  # the cores are busy, so their further threads would only spin
 os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # as the command does: idle threads wait in a loop
 
 MEMORY = "/dev/shm"
