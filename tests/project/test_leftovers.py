@@ -16,13 +16,14 @@ from support.stores.waiting import wait_for
 from support.suite.leftovers import MARK
 
 CARELESS = """
-import pathlib, subprocess, tempfile, time
+import pathlib, subprocess, sys, tempfile, time
 from support.stores.postgres import Postgres
 
 def test_careless(tmp_path):
     (tmp_path / "evidence").touch()
     tempfile.mkdtemp()
-    processes = [subprocess.Popen(["sleep", "600"], start_new_session=True).pid]
+    sleep = [sys.executable, "-c", "import time; time.sleep(600)"]
+    processes = [subprocess.Popen(sleep, start_new_session=True).pid]
     folders = []
     if {with_postgres}:
         folders.append(Postgres(fsync="off").folder)
@@ -39,8 +40,8 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture
 def temporary():
-    """The run's TMPDIR, which the user of PostgreSQL can enter."""
-    with TemporaryDirectory() as folder:
+    """The run's TMPDIR, which the user of PostgreSQL can enter. It is short, since it will have a socket."""
+    with TemporaryDirectory(dir="/tmp") as folder:
         Path(folder).chmod(0o755)
         yield Path(folder)
 
@@ -82,12 +83,12 @@ def test_a_killed_run_leaves_no_process_postgres_or_file(kill, words, tmp_path, 
     with careless_run(tmp_path, temporary, *words, with_postgres=True) as run:
         kill(run.pid, signal.SIGKILL)
         run.wait()
-        wait_for(lambda: not [*temporary.glob("ganger-*"), *temporary.rglob("evidence")])
+        wait_for(lambda: not [*temporary.glob("run-*"), *temporary.rglob("evidence")])
 
 
 def test_a_failed_run_leaves_only_the_files_of_its_failed_tests(tmp_path, temporary):
     with careless_run(tmp_path, temporary) as run:
         (tmp_path / "fail").touch()
         assert run.wait() == pytest.ExitCode.TESTS_FAILED
-    assert list(temporary.glob("ganger-*")) == []
+    assert list(temporary.glob("run-*")) == []
     assert list(temporary.rglob("evidence")) != []

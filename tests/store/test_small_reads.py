@@ -62,6 +62,13 @@ def test_further_reads_take_no_connection_from_the_pool(sqlite_store):
     assert not checkouts
 
 
+def test_a_read_that_outlasts_its_store_closes_the_file(sqlite_store, sqlite_path):
+    with sqlite_store.read_transaction() as connection:
+        fetch_rows(connection, COUNT)
+        sqlite_store.close()
+    assert list(sqlite_path.parent.glob("*-wal")) == []
+
+
 def test_a_view_cannot_be_read_after_its_block(log):
     with log.consistent_view() as view:
         view.head()

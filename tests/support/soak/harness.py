@@ -3,6 +3,7 @@
 import json
 import os
 import subprocess
+import sys
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
@@ -206,7 +207,7 @@ class Harness:
             self.figures.check(False, f"acknowledged, and not in the log: {change}")
         for fault in chain(wrong_decisions(events), *(judge(events) for judge in judges)):
             self.figures.check(False, fault)
-        replay = self.command(store, "replay")
+        replay = self.command(store, "replay", through=[sys.executable])  # with a hash seed of its own
         told = replay.stdout.decode()
         self.figures.check(replay.returncode == 0, f"decided again, the log differs: {told}")
 

@@ -26,7 +26,7 @@ def swept_afterwards(evidence: Path) -> Iterator[None]:
 
     The folder `evidence` is deleted only if this process is killed, so the files of a failed test can stay.
     """
-    folder = tempfile.mkdtemp(prefix="ganger-run-")
+    folder = tempfile.mkdtemp(prefix="run-")  # short, since the path of a socket has about 100 bytes at most
     Path(folder).chmod(0o1777)  # as /tmp: some servers run as another user
     command = [sys.executable, "-P", __file__, folder, evidence]
     with subprocess.Popen(command, stdin=subprocess.PIPE, start_new_session=True) as sweeper:
