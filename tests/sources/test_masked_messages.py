@@ -7,7 +7,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ganger.interpreting.workloads.message_masking import mask_message
-from sources.test_dumped_fields import CLUSTERS, log_of, save
+from sources.test_dumped_fields import log_of, save
+from support.objects.saved import saved_cluster, saved_names
 
 HOOK = (
     'Exec lifecycle hook ([{0}]) for Container "c" in Pod "p_n(u)" failed - '
@@ -104,7 +105,7 @@ def test_the_messages_of_all_kinds_are_masked_in_a_dump_and_a_log(tmp_path):
         return {name: plant(each) for name, each in value.items()} | said
 
     richest = {}
-    for each in sorted((each for objects in CLUSTERS.values() for each in objects), key=count_messages):
+    for each in sorted((each for name in saved_names() for each in saved_cluster(name)), key=count_messages):
         richest[each["apiVersion"], each["kind"], each.get("reason")] = each
     whole, dump = save(tmp_path, plant(list(richest.values())))
     for text in (dump.read_text(), str(log_of(whole))):
