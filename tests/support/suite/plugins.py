@@ -101,8 +101,13 @@ class MissingPrograms:
         return report.longrepr[2].partition(NOT_INSTALLED)[2] if isinstance(report.longrepr, tuple) else ""
 
 
-def pytest_collection_finish() -> None:
+def pytest_collection_finish(session: pytest.Session) -> None:
     gc.freeze()  # modules and tests stay to the end, so no collection of garbage needs to look through them
+    # ganger freezes a large cluster, and thaws everything when it closes any source, which would undo that.
+    patch = pytest.MonkeyPatch()
+    session.config.add_cleanup(patch.undo)
+    for name in ("freeze", "unfreeze"):
+        patch.setattr(gc, name, lambda: None)
 
 
 def _use_memory_for_temp_files() -> None:
@@ -142,7 +147,7 @@ def pytest_timeout_set_timer() -> Generator[None, object, object]:
 def pytest_configure(config: pytest.Config) -> None:
     # A shell starts a background job with SIGINT ignored, and each process of a test would inherit that.
     signal.signal(signal.SIGINT, signal.default_int_handler)
-    gc.set_threshold(50_000)  # as the command and the server do
+    gc.set_threshold(200_000)  # as the command does
     _use_memory_for_temp_files()
     config.addinivalue_line("markers", "slow(one_in, ci_one_in): smaller runs leave out cases of this test")
     if SIZE == "few":
