@@ -361,7 +361,7 @@ def test_get_and_why_read_a_log_without_its_plugin_installed(project: Project) -
     assert "configuration enables plugin TeamNodes" in " ".join(told.partition("Would help")[2].split())
 
 
-@pytest.mark.slow(one_in=3, ci_one_in=3)
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize("line", ["replay", "why podgroup/job --level 2", "run"])
 def test_run_replay_and_detailed_why_fail_if_the_plugin_is_missing(project: Project, line: str) -> None:
     assert project.ganger(line, installed=False, code=2).stderr.endswith(f"{MISSING}\n")
