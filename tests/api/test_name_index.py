@@ -1,5 +1,6 @@
 """The memory of the index of names follows what the log has."""
 
+import gc
 import tracemalloc
 
 import pytest
@@ -17,6 +18,16 @@ def _index_after_reading(cluster: Cluster) -> ReadNames:
     index = ReadNames(cluster)
     list(cluster.log.read())
     return index
+
+
+def _bytes_kept_by_an_index(cluster: Cluster) -> int:
+    tracemalloc.start()
+    try:
+        _kept = _index_after_reading(cluster)
+        gc.collect()
+        return tracemalloc.get_traced_memory()[0]
+    finally:
+        tracemalloc.stop()
 
 
 def _entries(index: NameIndex, name: str) -> list[bool]:
@@ -52,12 +63,10 @@ def test_huge_texts_take_little_index_memory_and_displace_no_other_names(
         refused(pod("huge", annotations={"ganger.dev/run-seconds": text.upper()}), text) for text in texts
     ]
     record = Advising(sqlite_store, *huge, pod("later"), pod("p", namespace="other", labels={"app": "web"}))
-    _index_after_reading(record.cluster)  # fills the caches of the store
+    index = _index_after_reading(record.cluster)  # fills the caches of the store
 
-    tracemalloc.start()
-    index = _index_after_reading(record.cluster)
-    size, _ = tracemalloc.get_traced_memory()
-    tracemalloc.stop()
+    # The trace covers the whole process, where another thread or a table that grows can only add to it.
+    size = min(_bytes_kept_by_an_index(record.cluster) for _ in range(3))
 
     assert size < sum(map(len, texts)) / 2
     assert index.owners_with_message_word(texts[-1].split()[-1]) == ["default"]
