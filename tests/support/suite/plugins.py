@@ -101,13 +101,8 @@ class MissingPrograms:
         return report.longrepr[2].partition(NOT_INSTALLED)[2] if isinstance(report.longrepr, tuple) else ""
 
 
-def pytest_collection_finish(session: pytest.Session) -> None:
+def pytest_collection_finish() -> None:
     gc.freeze()  # modules and tests stay to the end, so no collection of garbage needs to look through them
-    # ganger freezes a large cluster, and thaws everything when it closes any source, which would undo that.
-    patch = pytest.MonkeyPatch()
-    session.config.add_cleanup(patch.undo)
-    for name in ("freeze", "unfreeze"):
-        patch.setattr(gc, name, lambda: None)
 
 
 def _use_memory_for_temp_files() -> None:
