@@ -20,7 +20,7 @@ def main():
     parser.add_argument("--keep", type=Path, metavar="DIR", help="keep each failed record, as DIR/SEED.db")
     options = parser.parse_args()
     gc.freeze()
-    gc.set_threshold(50_000)  # as the command and the server do
+    gc.set_threshold(50_000)  # as the server does
     seeds = [seed for each in options.seeds for seed in each]
     harms_by_kind = defaultdict(list)
     failed = []

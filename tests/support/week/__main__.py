@@ -29,7 +29,7 @@ def main():
     parser.add_argument("--operations", action="store_true", help="play weeks of operations")
     options = parser.parse_args()
     gc.freeze()
-    gc.set_threshold(50_000)  # as the command and the server do
+    gc.set_threshold(50_000)  # as the server does
     seeds_by_kind = defaultdict(list)
     for seed in options.seeds:
         with TemporaryDirectory() as folder:
