@@ -14,7 +14,7 @@ from ganger.api.answer_parts import LOG_THREADS, AnswerInParts, releasing_parts
 from ganger.api.replies import encode_log_item, encode_log_lines
 from ganger.domain.errors import Expired
 from ganger.domain.events.envelope import decode_line
-from ganger.history.cursors import require_unpruned
+from ganger.history.cursors import cursor_after_event, make_cursor, require_unpruned
 from ganger.store.chain import StoredEvent
 from ganger.store.engine import Store
 from ganger.store.errors import StoreLocked, StoreUnavailable, StoreWentBack
@@ -30,7 +30,7 @@ TYPE_SCAN_RANGE: Final = 20_000
 """Positions in which one query looks for a type. Most types have no index."""
 
 HEARTBEAT_S: Final = 15.0
-"""Seconds without new events after which a client gets a comment, so the connection stays open."""
+"""Seconds without new events after which a client gets an id alone, so the connection stays open."""
 
 RETRY_S: Final = 1.0
 """Seconds until the next try if the log cannot be read."""
@@ -43,9 +43,6 @@ TRANSIENT_ERRORS: Final = (StoreLocked, StoreUnavailable)
 
 ObjectEvents = Callable[[int, int], Sequence[int]]
 """Returns the ascending positions of one object's or job's events, after a position and up to another."""
-
-_OPENED: Final = b": following\n\n"
-_HEARTBEAT: Final = b": nothing new\n\n"
 
 
 class LogGrowthWaiter:
@@ -105,15 +102,12 @@ class LogGrowthWaiter:
 def event_stream_reply(frames: AsyncIterator[bytes]) -> AnswerInParts:
     """Return an answer of server-sent events, which no proxy should buffer."""
     headers = {"Cache-Control": "no-store", "X-Accel-Buffering": "no"}
-    return AnswerInParts(releasing_parts(prepend_sse_comment(frames)), media_type=MEDIA_TYPE, headers=headers)
+    return AnswerInParts(releasing_parts(frames), media_type=MEDIA_TYPE, headers=headers)
 
 
-async def prepend_sse_comment(frames: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
-    """Prepend an SSE comment to a stream, so that the client sees at once that it is connected."""
-    yield _OPENED
-    async for frame in frames:
-        yield frame
-        del frame  # see `releasing_parts`
+def id_frame(cursor: str) -> bytes:
+    """Return an id without data. It moves the cursor of an idle follower, so that no prune overtakes it."""
+    return b"id: %b\n\n" % cursor.encode()
 
 
 async def stream_sse_events(
@@ -126,23 +120,25 @@ async def stream_sse_events(
 ) -> AsyncIterator[bytes]:
     """Stream the log after position `after` as server-sent events, then follow new events.
 
-    The filters are those of `read_filtered_events`. An event's SSE id is its log position, so that
-    a client can resume after a lost connection. Events are unnamed, since a browser's `onmessage` ignores
-    named ones.
+    The filters are those of `read_filtered_events`. An event's SSE id is a cursor, so that a client can
+    resume after a lost connection. A stream that begins without events sends an id at once. Events are
+    unnamed, since a browser's `onmessage` ignores named ones.
     """
-    heartbeat_at = time.monotonic() + HEARTBEAT_S
+    heartbeat_at = time.monotonic()
     while not tail.closed:
         try:
             frames, after = await LOG_THREADS.run(
                 _next_frames_and_position, events, after, subjects, types, of_object
             )
+            if not frames and time.monotonic() >= heartbeat_at:
+                frames = id_frame(await LOG_THREADS.run(make_cursor, events, after))
         except TRANSIENT_ERRORS:
             await asyncio.sleep(RETRY_S)
             continue
-        except Expired, StoreWentBack:  # the client connects again, and gets 410 for a lost position
+        except Expired, StoreWentBack:  # the client connects again, and gets 410 for a lost cursor
             return
-        if frames or time.monotonic() >= heartbeat_at:
-            yield frames or _HEARTBEAT
+        if frames:
+            yield frames
             heartbeat_at = time.monotonic() + HEARTBEAT_S
             continue
         if subjects or types or of_object:
@@ -283,4 +279,4 @@ def resolve_start_position(events: EventLog, after: int) -> int:
 
 
 def _sse_frame(event: StoredEvent) -> bytes:
-    return b"id: %d\ndata: %b\n\n" % (event.position, encode_log_item(event))
+    return b"id: %b\ndata: %b\n\n" % (cursor_after_event(event).encode(), encode_log_item(event))

@@ -12,7 +12,7 @@ import msgspec
 from starlette.concurrency import run_in_threadpool
 
 from ganger.api.access import UserAccess
-from ganger.api.log_stream import HEARTBEAT_S, RETRY_S, TRANSIENT_ERRORS, LogGrowthWaiter
+from ganger.api.log_stream import HEARTBEAT_S, RETRY_S, TRANSIENT_ERRORS, LogGrowthWaiter, id_frame
 from ganger.audit.all_periods.items import PeriodPage
 from ganger.domain.errors import Expired
 from ganger.history.cursors import make_cursor
@@ -74,8 +74,7 @@ class PeriodStreams:
         heartbeat_at = time.monotonic()
         while not tail.closed:
             if frames.text or time.monotonic() >= heartbeat_at:
-                # An id without data moves the cursor of an idle follower, so that no prune overtakes it.
-                yield frames.text or b"id: %b\n\n" % frames.cursor.encode()
+                yield frames.text or id_frame(frames.cursor)
                 heartbeat_at = time.monotonic() + HEARTBEAT_S
             if not frames.has_more:
                 await asyncio.sleep(POLL_S)

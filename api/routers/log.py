@@ -1,5 +1,6 @@
 """The event log: its events as they are stored, its head, and following it."""
 
+import re
 from functools import partial
 from itertools import chain
 from typing import Annotated, Any, Final
@@ -11,7 +12,6 @@ from pydantic import Field
 
 from ganger.api.concurrency_limits import ConcurrencyLimit, LimitedRoute, concurrency_limits_of
 from ganger.api.errors import bad_value_error
-from ganger.api.kubernetes.reading import parse_resource_version
 from ganger.api.line_streams import NDJSON, LineStream
 from ganger.api.log_stream import (
     MEDIA_TYPE,
@@ -26,14 +26,19 @@ from ganger.api.schemas import Entry, Head, openapi_responses
 from ganger.api.selection_query import SelectionQuery
 from ganger.api.served_cluster import ExistingCluster
 from ganger.api.subjects import parse_subject
-from ganger.api.url_parameters import TYPES_HELP, Position, check_event_types, check_not_future
+from ganger.api.url_parameters import TYPES_HELP, Position, check_event_types, check_not_future, start_of_page
 from ganger.domain.errors import Expired
 from ganger.domain.kube.times import rfc3339_micro
+from ganger.history.cursors import position_of_cursor
 from ganger.history.log_pages import LogPage
 from ganger.history.selection import object_event_positions, parse_period
+from ganger.history.times.moments import is_relative_time
 from ganger.worker.cluster import Cluster
 
 PAGE_SIZE: Final = 100
+
+_POSITION: Final = re.compile(r"[0-9]{1,19}")
+"""A cursor is longer, so it does not match even if it has only digits."""
 
 Accept = Annotated[
     str,
@@ -54,6 +59,7 @@ class LogQuery(SelectionQuery):
     )
     type: list[str] = Field([], description=TYPES_HELP)
     after: int = Field(0, ge=0, description="only events after this position")
+    cursor: str | None = Field(None, description="go on from the `id` of a stream, instead of `after`")
     limit: int | None = Field(
         None, ge=1, le=10_000, description=f"the maximum number of items; default: {PAGE_SIZE}, in NDJSON all"
     )
@@ -85,7 +91,7 @@ def log(
     accept: Accept = JSON,
     last_event_id: LastEventId = None,
 ) -> Response:
-    """The events exactly as stored, oldest first. As server-sent events, the id of each is its position.
+    """The events exactly as stored, oldest first. As server-sent events, the id of each is a cursor.
 
     They have no names, so `onmessage` of an `EventSource` gets them all.
     """
@@ -98,8 +104,7 @@ def log(
     wanted = query.to_selection(request, cluster)
     of_object = None if wanted.object is None else partial(object_event_positions, cluster, wanted.object)
     period = parse_period(cluster, wanted)
-    start = _start_position(cluster, query.after, last_event_id if is_stream else None)
-    after = max(start, period.after)
+    after = _start_position(cluster, query, period.after, last_event_id if is_stream else None)
     if is_stream:
         frames = stream_sse_events(cluster.log, served.tail, after, subjects, query.type, of_object)
         return event_stream_reply(frames)
@@ -117,18 +122,32 @@ def log(
         return raw_json_reply(encode_log_page(page, next=following))
     reply = Response(encode_log_lines(page), media_type=NDJSON)
     if following is not None:
-        reply.headers["Link"] = f'<?{request.url.include_query_params(after=following).query}>; rel="next"'
+        next_page = request.url.remove_query_params("cursor").include_query_params(after=following)
+        reply.headers["Link"] = f'<?{next_page.query}>; rel="next"'
     return reply
 
 
-def _start_position(cluster: Cluster, after: int, last_event_id: str | None) -> int:
-    """Return the position after which the client wants to go on. Raises Expired if the log lacks it."""
-    field = "after"
+def _start_position(cluster: Cluster, query: LogQuery, period_after: int, last_event_id: str | None) -> int:
+    """Return the position after which the answer begins. Raises BadRequest, or Expired if the log lacks it.
+
+    An age in `since` counts from the first connection. If it moved with the clock, it would skip events.
+    """
     if last_event_id:
-        field = "Last-Event-ID"
-        after = parse_resource_version(last_event_id, field)
-    check_not_future(cluster, after, field)
-    return resolve_start_position(cluster.log, after)
+        after = _position_of_id(cluster, last_event_id)
+    else:
+        after = start_of_page(cluster, query.after, query.cursor)
+    start = resolve_start_position(cluster.log, after)
+    has_age = bool(query.since and is_relative_time(query.since))
+    return start if last_event_id and has_age else max(start, period_after)
+
+
+def _position_of_id(cluster: Cluster, last_event_id: str) -> int:
+    """Return the position in a `Last-Event-ID`, which is a cursor or a bare position."""
+    if not _POSITION.fullmatch(last_event_id):
+        return position_of_cursor(cluster.log, last_event_id, "Last-Event-ID")
+    position = int(last_event_id)
+    check_not_future(cluster, position, "Last-Event-ID")
+    return position
 
 
 @router.get("/log/head", summary="The newest event", responses=openapi_responses(Head, 404))

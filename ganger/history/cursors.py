@@ -10,6 +10,7 @@ from typing import Final
 
 from ganger.domain.errors import Expired
 from ganger.history.selection import invalid_value_error
+from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog, before_log_start_error
 
 _HASH_BYTES: Final = 14
@@ -32,6 +33,11 @@ def make_cursor(log: EventLog, position: int, *, begins: int | None = None) -> s
     if digest is None:
         raise Expired(f"position {hashed} is no longer in the log")
     return _LAYOUT.pack(position, hashed, digest).hex()
+
+
+def cursor_after_event(event: StoredEvent) -> str:
+    """Return the cursor of a reader that has all events up to `event`."""
+    return _LAYOUT.pack(event.position, event.position, event.hash).hex()
 
 
 def position_of_cursor(log: EventLog, cursor: str, field: str = "cursor") -> int:

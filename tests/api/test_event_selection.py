@@ -8,6 +8,7 @@ import pytest
 from ganger.api.log_stream import MEDIA_TYPE, stream_sse_events
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
+from ganger.history.cursors import make_cursor
 from ganger.history.selection import object_event_positions
 from support.objects.build import composite, group, node, pod
 from support.running.api_world import GANGER_V1
@@ -81,7 +82,9 @@ def test_stream_follows_an_object_and_has_no_end(api, rejected):
     async def first_frames():
         return await anext(stream_sse_events(cluster.log, api.served.tail, rejected[1], of_object=child))
 
-    assert asyncio.run(first_frames()).startswith(b"id: %d\n" % rejected[2])
+    assert asyncio.run(first_frames()).startswith(
+        b"id: %b\n" % make_cursor(cluster.log, rejected[2]).encode()
+    )
     code, _, message = api.refused("GET", f"{GANGER_V1}/log?until=3", headers={"Accept": MEDIA_TYPE})
     assert (code, message) == (
         400,

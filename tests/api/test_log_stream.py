@@ -1,4 +1,5 @@
 import asyncio
+import json
 from collections.abc import AsyncIterator
 from io import BytesIO
 from urllib.parse import urlencode
@@ -10,6 +11,7 @@ from sqlalchemy import make_url
 from ganger.api.clusters import Clusters
 from ganger.api.log_stream import LogGrowthWaiter, stream_sse_events
 from ganger.exporting.log_window import build_start_with_older_events
+from ganger.history.cursors import make_cursor
 from ganger.store.engine import Store, open_store
 from ganger.store.files.archive import export_log
 from ganger.store.files.importing import import_log
@@ -21,12 +23,16 @@ from support.stores.postgres import Postgres
 from support.stores.waiting import wait_for
 
 
-async def _ids(frames: AsyncIterator[bytes], count: int) -> list[int]:
-    """The ids of the next `count` events."""
+async def _positions(frames: AsyncIterator[bytes], count: int) -> list[int]:
+    """The positions of the next `count` events."""
     found: list[int] = []
     while len(found) < count:
         chunk = await asyncio.wait_for(anext(frames), 30)
-        found += [int(line[4:]) for line in chunk.splitlines() if line.startswith(b"id: ")]
+        found += [
+            json.loads(line[6:])["event"]["position"]
+            for line in chunk.splitlines()
+            if line.startswith(b"data: ")
+        ]
     return found
 
 
@@ -39,9 +45,9 @@ def test_log_stream_sends_stored_events_then_new_ones_until_shutdown(store: Stor
         cluster.apply([node("n1"), node("n2")])
         frames = stream_sse_events(cluster.log, served.tail, 0)
         resumed = stream_sse_events(cluster.log, served.tail, 1)
-        assert await _ids(frames, 2) == [1, 2]
-        assert await _ids(resumed, 1) == [2]
-        waiting = [asyncio.ensure_future(_ids(each, 1)) for each in (frames, resumed)]
+        assert await _positions(frames, 2) == [1, 2]
+        assert await _positions(resumed, 1) == [2]
+        waiting = [asyncio.ensure_future(_positions(each, 1)) for each in (frames, resumed)]
         await asyncio.to_thread(cluster.apply, [node("n3")])
         assert await asyncio.gather(*waiting) == [[3], [3]]
         ending = asyncio.ensure_future(anext(frames, None))
@@ -63,8 +69,8 @@ def test_stream_filtered_by_subjects_sends_each_matching_event_once(
 
     async def run() -> None:
         frames = stream_sse_events(cluster.log, tail, 0, ["Node/n", "Pod/default/a", "PodGroup/default/g"])
-        assert await _ids(frames, 4) == [1, 2, 3, 5]
-        coming = asyncio.ensure_future(_ids(frames, 1))
+        assert await _positions(frames, 4) == [1, 2, 3, 5]
+        coming = asyncio.ensure_future(_positions(frames, 1))
         for later in (pod("other"), pod("c", group="g")):
             await asyncio.to_thread(cluster.apply, [later])
         assert await coming == [7]
@@ -109,8 +115,8 @@ def test_stream_filtered_by_type_sends_only_events_of_that_type(api: Api) -> Non
 
     async def run() -> None:
         frames = stream_sse_events(cluster.log, api.served.tail, 0, types=["NodeAdded"])
-        assert await _ids(frames, 1) == [1]
-        coming = asyncio.ensure_future(_ids(frames, 1))
+        assert await _positions(frames, 1) == [1]
+        coming = asyncio.ensure_future(_positions(frames, 1))
         for later in (pod("other"), node("b")):
             await asyncio.to_thread(cluster.apply, [later])
         assert await coming == [3]
@@ -131,10 +137,11 @@ def test_idle_log_stream_sends_a_heartbeat(sqlite_store: Store, monkeypatch: pyt
     clusters = Clusters(sqlite_store, "default", clock=SystemClock, work=False)
     served = clusters.open("default")
 
-    async def first() -> bytes:
-        return await anext(stream_sse_events(served.cluster.log, served.tail, 0))
+    async def first_two() -> list[bytes]:
+        frames = stream_sse_events(served.cluster.log, served.tail, 0)
+        return [await anext(frames), await anext(frames)]
 
-    assert asyncio.run(first()).startswith(b":")
+    assert asyncio.run(first_two()) == [b"id: %b\n\n" % make_cursor(served.cluster.log, 0).encode()] * 2
     clusters.close()
 
 
@@ -155,8 +162,8 @@ def test_log_stream_resumes_after_a_database_outage(
         for name in "abc":  # as often as it takes until the writer has all connections that it needs
             elsewhere.apply([node(name)])
         frames = stream_sse_events(clusters.open("default").cluster.log, clusters.open("default").tail, 0)
-        assert await _ids(frames, 3) == [1, 2, 3]
-        coming = asyncio.ensure_future(_ids(frames, 1))
+        assert await _positions(frames, 3) == [1, 2, 3]
+        coming = asyncio.ensure_future(_positions(frames, 1))
         await asyncio.to_thread(wait_for, lambda: serving.change_feed.last_reported_position("default") == 3)
         admin.execute(f"ALTER DATABASE {database} ALLOW_CONNECTIONS false")
         admin.execute(
@@ -183,8 +190,12 @@ def test_stream_frame_has_the_stored_event_bytes_and_hash(api: Api) -> None:
         return await anext(stream_sse_events(log, tail, 0))
 
     (event,) = log.read()
-    expected = b'id: 1\ndata: {"hash":"%b","event":%b}\n\n'
-    assert asyncio.run(first()) == expected % (event.hash.hex().encode(), event.line)
+    expected = b'id: %b\ndata: {"hash":"%b","event":%b}\n\n'
+    assert asyncio.run(first()) == expected % (
+        make_cursor(log, 1).encode(),
+        event.hash.hex().encode(),
+        event.line,
+    )
 
 
 def test_position_with_thousands_of_digits_returns_400(api: Api) -> None:
@@ -194,12 +205,12 @@ def test_position_with_thousands_of_digits_returns_400(api: Api) -> None:
         assert api.refused("GET", f"/api/v1/pods?{query}={'9' * 4301}")[0] == 400
 
 
-def test_non_numeric_last_event_id_returns_400(api: Api) -> None:
+def test_last_event_id_that_is_no_cursor_or_position_returns_400(api: Api) -> None:
     headers = {"Accept": "text/event-stream", "Last-Event-ID": "x"}
     assert api.refused("GET", f"{GANGER_V1}/log", headers=headers) == (
         400,
         "BadRequest",
-        'Last-Event-ID: Invalid value: "x": must be a position of the event log',
+        'Last-Event-ID: Invalid value: "x": must be a cursor from an earlier answer',
     )
 
 
@@ -233,4 +244,4 @@ def test_imported_partial_log_is_served_from_its_first_position(api: Api) -> Non
     rest = api.get(f"/clusters/w{GANGER_V1}/log?after={page['next']}")
     told = [item["event"]["position"] for item in page["items"] + rest["items"]]
     assert (told, rest["next"]) == ([5, 6], None)
-    assert asyncio.run(first()).startswith(b"id: 5\n")
+    assert asyncio.run(first()).startswith(b"id: %b\n" % make_cursor(served.cluster.log, 5).encode())

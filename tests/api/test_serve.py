@@ -100,7 +100,7 @@ def test_signal_stops_the_server_cleanly_despite_an_open_log_stream(tmp_path: Pa
         headers = {"Accept": "text/event-stream"}
         with server.client.stream("GET", f"{GANGER_V1}/log", headers=headers) as stream:
             lines = stream.iter_lines()
-            assert [next(lines) for _ in range(3)] == [": following", "", "id: 1"]
+            assert [next(lines).partition(":")[0] for _ in range(2)] == ["id", "data"]
             assert server.stop(number) == 0
             assert [line for line in lines if line.startswith("id: ")] == []
     with serving(tmp_path) as server:
