@@ -1,18 +1,22 @@
 """Verifies old events on a thread, marks the damage that reads have met, and knows which logs are damaged.
 
+After the events of a log, it verifies the index by subject, and rebuilds what is wrong there.
 Each step is a short transaction of its own. So a prune can go on meanwhile, and the database can reuse space.
 """
 
 import logging
 import time
+from contextlib import suppress
 from threading import Event, Thread
 from typing import Final
 
+from ganger.domain.errors import CorruptLog
 from ganger.store.damage import mark_damage, mark_damage_in, mark_suspected_damage
 from ganger.store.damage_marks import DamageMark, read_marks_of_damaged_logs
 from ganger.store.engine import Store
-from ganger.store.errors import StoreError
+from ganger.store.errors import StoreDamaged, StoreError
 from ganger.store.log import PAGE, EventLog
+from ganger.store.subject_index import SubjectIndexChecker, rebuild_subject_index
 
 IDLE_S: Final = 2.0
 """The pause at the start, and while there is nothing to verify."""
@@ -23,7 +27,17 @@ RETRY_S: Final = 30.0
 PAUSE_FACTOR: Final = 4
 """After a step, the thread rests so many times as long as it has computed."""
 
+_INDEX_REBUILT: Final = "the index by subject of cluster %r was rebuilt. Earlier answers may lack events: %s"
+_INDEX_DAMAGED: Final = (
+    "the index by subject of cluster %r is damaged, so answers may lack events. "
+    "Run `ganger log verify` with the right to write: %s"
+)
+
 logger = logging.getLogger("ganger.store")
+
+
+class _ClosedError(Exception):
+    """Ends the thread, wherever it rests."""
 
 
 class BackgroundVerifier:
@@ -32,10 +46,13 @@ class BackgroundVerifier:
     def __init__(self, store: Store) -> None:
         self._store = store
         self._unverified: dict[str, range] = {}
+        self._indexes: dict[str, SubjectIndexChecker] = {}
         self._marks: dict[str, DamageMark] = {}
         self._unstored: dict[str, DamageMark] = {}
         """The marks that this process had no right to write."""
         self._recheck_at = 0.0
+        self._rested_at = 0.0
+        """The CPU time of the thread at its last rest."""
         self._closed = Event()
         self._thread = Thread(target=self._verify_until_closed, name="verifier", daemon=True)
 
@@ -47,11 +64,12 @@ class BackgroundVerifier:
         self._thread.join()
 
     def add_log(self, log: EventLog, until: int) -> None:
-        """Have the events of `log` up to position `until` verified."""
+        """Have the events of `log` up to position `until` verified, and then its index."""
+        self._indexes[log.stream] = SubjectIndexChecker(EventLog(self._store, log.stream))
         self._unverified[log.stream] = range(log.position_before_start(), until)
 
     def count_unverified_events(self) -> dict[str, int]:
-        """Return the number of events that are left, for each cluster that was added."""
+        """Count the events that each added cluster has left. The last page counts until the index is done."""
         return {name: len(positions) for name, positions in self._unverified.copy().items()}
 
     def marks_of_damaged_logs(self) -> dict[str, DamageMark]:
@@ -72,19 +90,28 @@ class BackgroundVerifier:
         self._marks = marks
 
     def _verify_until_closed(self) -> None:
-        pause_s = IDLE_S
-        while not self._closed.wait(pause_s):
-            began = time.thread_time()
-            try:
-                for name, mark in mark_suspected_damage(self._store, known=self._unstored).items():
-                    self._note_mark(name, mark)
-                self._recheck_unstored_marks()
-                has_worked = self._verify_next_page()
-            except StoreError as error:
-                logger.warning("the verification of old events is paused: %s", error)
-                pause_s = RETRY_S
-            else:
-                pause_s = PAUSE_FACTOR * (time.thread_time() - began) if has_worked else IDLE_S
+        with suppress(_ClosedError):
+            while True:
+                self._pause(IDLE_S)
+                try:
+                    self._rest_and_mark_damage()
+                    while self._verify_next_page():
+                        self._rest_and_mark_damage()
+                except StoreError as error:
+                    logger.warning("the verification of old events is paused: %s", error)
+                    self._pause(RETRY_S)
+
+    def _pause(self, seconds: float) -> None:
+        if self._closed.wait(seconds):
+            raise _ClosedError
+        self._rested_at = time.thread_time()
+
+    def _rest_and_mark_damage(self) -> None:
+        """Do what is due between two steps: rest, and mark the damage that reads have met."""
+        self._pause(PAUSE_FACTOR * (time.thread_time() - self._rested_at))
+        for name, mark in mark_suspected_damage(self._store, known=self._unstored).items():
+            self._note_mark(name, mark)
+        self._recheck_unstored_marks()
 
     def _verify_next_page(self) -> bool:
         """Verify the next events of a log; return False if none are left."""
@@ -94,9 +121,27 @@ class BackgroundVerifier:
         log, positions = EventLog(self._store, name), self._unverified[name]
         after = max(positions.start, log.position_before_start())
         until = min(after + PAGE, positions.stop)
-        self._note_mark(name, mark_damage_in(log, after=after, until=until))
+        index = self._indexes[name]
+        self._note_mark(
+            name, mark_damage_in(log, after=after, until=until, on_event=index.expect_subjects_of)
+        )
+        if until == positions.stop and name not in self.describe_stopped_logs():
+            self._verify_index(log, index)
         self._unverified[name] = range(until, positions.stop)
         return True
+
+    def _verify_index(self, log: EventLog, index: SubjectIndexChecker) -> None:
+        try:
+            damage = index.find_damage(self._rest_and_mark_damage)
+            if damage is None:
+                return
+            if self._store.read_only:
+                raise damage.fault
+            rebuild_subject_index(log, damage, self._rest_and_mark_damage)
+        except (CorruptLog, StoreDamaged) as fault:
+            logger.warning(_INDEX_DAMAGED, log.stream, fault)
+        else:
+            logger.warning(_INDEX_REBUILT, log.stream, damage.fault)
 
     def _note_mark(self, name: str, mark: DamageMark) -> None:
         if not mark.is_damaged:

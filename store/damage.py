@@ -29,7 +29,7 @@ from ganger.store.engine import Store
 from ganger.store.errors import DamagedEvent, DamageFound, MarkedAsDamaged, StoreDamaged, StoreError
 from ganger.store.log import PAGE, EventLog
 from ganger.store.snapshots import Snapshots
-from ganger.store.verify import Progress, find_damage, verify_events_after
+from ganger.store.verify import OnEvent, find_damage, ignore_event, verify_events_after
 
 _NOT_MARKED: Final = (
     "cluster %r could not be marked as damaged, so its writers may continue. Marking it needs the "
@@ -70,11 +70,11 @@ def remember_damage(log: EventLog) -> Iterator[None]:
 
 
 def mark_damage_in(
-    log: EventLog, *, after: int = 0, until: int | None = None, progress: Progress | None = None
+    log: EventLog, *, after: int = 0, until: int | None = None, on_event: OnEvent = ignore_event
 ) -> DamageMark:
     """Verify a part of the log, by default all of it. Return the mark if the part is damaged."""
     try:
-        found = damage_of(log, find_damage(log, after=after, until=until, progress=progress))
+        found = damage_of(log, find_damage(log, after=after, until=until, on_event=on_event))
     except StoreDamaged:
         return mark_damage(log, None)
     positions = [position for each in found for position in each.positions]

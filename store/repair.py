@@ -39,7 +39,7 @@ def verify_and_update_mark(log: EventLog, progress: Progress | None = None) -> I
         found = damage_of(now, find_damage(now, on_event=index.expect_subjects_of, progress=progress))
         damaged = {position for each in found for position in each.positions}
         harm = find_harm(now) if found else None
-        index_damage = None if harm else index.find_damage(ignored=damaged)
+        index_damage = None if harm else index.find_damage()
     if index_damage is not None:
         rebuild_subject_index(log, index_damage)
     if known.is_damaged:

@@ -1,137 +1,288 @@
-"""Compares the index by subject with the events, and rebuilds the parts that differ while writers go on."""
+"""Compares the index by subject with the events, and rebuilds the parts that differ while writers go on.
 
-from collections import defaultdict
-from collections.abc import Collection, Iterator, Sequence
+The events come by position and the index by object, and neither fits into memory. So each span of positions
+has a balance: the events add the hashes of their entries, and the index subtracts its own. A span whose
+balance is zero is right. Any other is only a suspect, since a prune or a damaged event also upsets it.
+
+The suspects are then compared exactly: one pass over their events finds the missing entries, and one pass
+over the index finds the surplus ones. Each page of a pass has a transaction of its own.
+"""
+
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import closing
-from itertools import chain
+from itertools import batched
 from typing import Final, NamedTuple
 
-from sqlalchemy import (
-    Connection,
-    ScalarSelect,
-    bindparam,
-    delete,
-    func,
-    insert,
-    literal,
-    null,
-    select,
-    update,
-)
+from sqlalchemy import Connection, bindparam, delete, func, insert, select, tuple_, update
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.events.envelope import Envelope, decode_line
-from ganger.store.beginning_rows import read_carried_event_checksums
 from ganger.store.brief_lock import lock_stream_briefly
 from ganger.store.chain import StoredEvent
 from ganger.store.errors import StoreError
 from ganger.store.log import MAX_POSITION, PAGE, EventLog
 from ganger.store.tables import objects, streams, subjects
 
+Rest = Callable[[], None]
+"""Called between pages, outside of their transactions. It can slow the work down, or raise to end it."""
+
+_Entry = tuple[int, int]
+"""A position, and the id of an object that its event names."""
+
+_Mention = tuple[int, str]
+"""A position, and a subject of its event."""
+
 _SPAN: Final = 10_000
-"""The positions that share a balance in the check, and that are rebuilt together."""
+"""The positions that share a balance."""
+
+_NO_ID: Final = 0
+"""Stands for the id of a subject that the table of objects lacks. Ids begin at 1."""
 
 
 class IndexDamage(NamedTuple):
-    """The first fault of an index, and the numbers of its wrong spans, as of the position `head`."""
+    """The first fault of an index, and the numbers of its suspect spans, as of the position `head`."""
 
     fault: CorruptLog
-    spans: Sequence[int]
+    spans: Collection[int]
     head: int
-    ignored: Collection[int]
 
 
 class _Difference(NamedTuple):
-    """The entries of one span that the index lacks, by subject, and that it must not have, by object id."""
+    """What the index lacks, and what it must not have."""
 
-    missing: list[tuple[int, str]]
-    surplus: list[tuple[int, int]]
+    missing: Sequence[_Mention] = ()
+    surplus: Sequence[_Entry] = ()
+
+
+def _never_rest() -> None:
+    pass
 
 
 class SubjectIndexChecker:
-    """Verifies that the index of `log`, a consistent view, has exactly the subjects that the events name.
+    """Verifies that the index has exactly the subjects that the intact events name.
 
-    The events come by position and the index by object, and neither fits into memory. So each span of
-    positions has a balance: the events add the hashes of their entries, and the index subtracts its own.
-    A span whose balance is not zero is read again, to find the position.
+    Give it the events up to the log's present head, and then call `find_damage`. The log may grow meanwhile.
     """
 
     def __init__(self, log: EventLog) -> None:
         self._log = log
-        self._balances: defaultdict[int, int] = defaultdict(int)
+        self._head = log.head().position
+        self._balances = Counter[int]()
+        self._uncounted: list[_Mention] = []
 
     def expect_subjects_of(self, envelope: Envelope) -> None:
-        for subject in envelope.subjects:
-            self._balances[envelope.position // _SPAN] += _entry_hash(envelope.position, subject)
+        self._uncounted += ((envelope.position, subject) for subject in envelope.subjects)
+        if len(self._uncounted) >= PAGE:
+            self._count_mentions()
 
-    def find_damage(self, *, ignored: Collection[int] = ()) -> IndexDamage | None:
-        """Compare the index with the expected subjects, except at the `ignored` positions."""
-        head = self._log.head().position
-        for position, subject, _ in _read_entries(self._log, 0, MAX_POSITION):
-            if position not in ignored:
-                self._balances[position // _SPAN] -= _entry_hash(position, subject)
-        spans = sorted(span for span, balance in self._balances.items() if balance)
-        fault = self._find_wrong_entry(spans, ignored) or self._find_wrong_object_count(head)
-        return None if fault is None else IndexDamage(fault, spans, head, ignored)
+    def find_damage(self, rest: Rest = _never_rest) -> IndexDamage | None:
+        spans = self._find_suspect_spans(rest)
+        fault = _find_wrong_entry(self._log, spans, rest) or _find_wrong_object_ids(self._log, self._head)
+        return None if fault is None else IndexDamage(fault, spans, self._head)
 
-    def _find_wrong_entry(self, spans: Sequence[int], ignored: Collection[int]) -> CorruptLog | None:
-        for span in spans:
-            missing, surplus = _compare_span(self._log, span, ignored)
-            if wrong := [entry[0] for entry in missing] + [entry[0] for entry in surplus]:
-                message = "the index by subject differs from the subjects of the line"
-                return CorruptLog(message, position=min(wrong))
-        return None
+    def _count_mentions(self) -> None:
+        for entry in _entries_of(self._log, self._uncounted):
+            self._balances[entry[0] // _SPAN] += _entry_hash(entry)
+        self._uncounted.clear()
 
-    def _find_wrong_object_count(self, head: int) -> CorruptLog | None:
-        claimed = select(streams.c.objects, streams.c.forgotten).where(streams.c.name == self._log.stream)
-        with self._log.store.read_transaction() as connection:
-            named, forgotten = connection.execute(claimed).one_or_none() or (0, 0)
-            count, highest_id = _count_objects(connection, self._log)
-        indexed = max(count + forgotten if forgotten else 0, highest_id)
-        if named == indexed:
-            return None
-        return CorruptLog(f"the stream has {named} objects, the index has {indexed}", position=head)
+    def _find_suspect_spans(self, rest: Rest) -> set[int]:
+        self._count_mentions()
+        balances = self._balances.copy()  # the caller may try again after an error
+        for page in _read_entry_pages(self._log, rest):
+            appended_since = range(self._head + 1, self._log.head().position + 1)
+            for entry in page:
+                if entry[0] not in appended_since:
+                    balances[entry[0] // _SPAN] -= _entry_hash(entry)
+        return {span for span, balance in balances.items() if balance}
 
 
-def rebuild_subject_index(log: EventLog, damage: IndexDamage) -> None:
+def rebuild_subject_index(log: EventLog, damage: IndexDamage, rest: Rest = _never_rest) -> None:
     """Make the index agree with the events. Raises CorruptLog if the store does not allow that."""
     try:
         with closing(log.store.open_writable_twin()) as store:
             writable = EventLog(store, log.stream)
-            spans = {*damage.spans, *_reset_object_ids(writable)}
-            # Until then, writers may have used wrong ids.
-            spans.update(range(damage.head // _SPAN, writable.head().position // _SPAN + 1))
-            for span in sorted(spans):
-                _rebuild_span(writable, span, damage.ignored)
+            _correct_object_counts(writable)
+            # Until now, writers may have used wrong ids. An object with a shared id can be in any span.
+            since = 0 if _delete_objects_with_shared_ids(writable) else damage.head
+            spans = {*damage.spans, *range(since // _SPAN, writable.head().position // _SPAN + 1)}
+            for difference in _find_differences(writable, spans, rest):
+                _remove_difference(writable, difference)
     except StoreError as refusal:
         message = f"{damage.fault.fault}. The events are intact, but the index was not rebuilt: {refusal}"
         raise CorruptLog(message, position=damage.fault.position) from refusal
 
 
-def _reset_object_ids(log: EventLog) -> set[int]:
-    """Delete the objects that share an id, and correct the stream's counts. Return those objects' spans.
+def delete_index_entries(connection: Connection, stream_id: int, entries: Sequence[_Entry]) -> None:
+    """Delete the entries with these positions and object ids."""
+    if entries:
+        statement = delete(subjects).where(*(column == bindparam(column.name) for column in subjects.c))
+        connection.execute(statement, _entry_rows(stream_id, entries))
+
+
+def _find_wrong_entry(log: EventLog, spans: Collection[int], rest: Rest) -> CorruptLog | None:
+    positions = (
+        position
+        for missing, surplus in _find_differences(log, spans, rest)
+        for position, _ in (*missing, *surplus)
+    )
+    first = min(positions, default=None)
+    if first is None:
+        return None
+    return CorruptLog("the index by subject differs from the subjects of the line", position=first)
+
+
+def _find_wrong_object_ids(log: EventLog, head: int) -> CorruptLog | None:
+    claimed = select(streams.c.objects, streams.c.forgotten).where(streams.c.name == log.stream)
+    with log.store.read_transaction() as connection:
+        stream_id = _stream_id(connection, log)
+        named, forgotten = connection.execute(claimed).one_or_none() or (0, 0)
+        count, highest_id = _count_objects(connection, stream_id)
+        shared = _read_shared_ids(connection, stream_id)
+    if shared:
+        return CorruptLog(f"several objects have the id {min(shared)} in the index", position=head)
+    indexed = max(count + forgotten if forgotten else 0, highest_id)
+    if named != indexed:
+        return CorruptLog(f"the stream has {named} objects, the index has {indexed}", position=head)
+    return None
+
+
+def _find_differences(log: EventLog, spans: Collection[int], rest: Rest) -> Iterator[_Difference]:
+    """Yield what is wrong in these spans, a page at a time."""
+    if not spans:
+        return
+    for positions in _read_position_pages(log, spans, rest):
+        with log.consistent_view() as now:
+            missing = _find_missing(now, positions)
+        if missing:
+            yield _Difference(missing=missing)
+    for page in _read_entry_pages(log, rest):
+        suspects = [entry for entry in page if entry[0] // _SPAN in spans]
+        with log.consistent_view() as now:
+            surplus = _find_surplus(now, suspects)
+        if surplus:
+            yield _Difference(surplus=surplus)
+
+
+def _find_missing(log: EventLog, positions: Sequence[int]) -> list[_Mention]:
+    """Return the subjects of the events at these sorted positions for which the index has no entry."""
+    mentions, _ = _read_mentions(log, positions)
+    expected = _entries_of(log, mentions)
+    reader, stored = log.store.stream_reader(log.stream), set[_Entry]()
+    with log.store.read_transaction() as connection:
+        for ids in batched({object_id for _, object_id in expected}, PAGE, strict=False):
+            stored.update(reader.positions_and_object_ids(connection, ids, positions[0] - 1, positions[-1]))
+    return [mention for mention, entry in zip(mentions, expected, strict=True) if entry not in stored]
+
+
+def _find_surplus(log: EventLog, entries: Sequence[_Entry]) -> list[_Entry]:
+    """Return the entries that are in the index, although there is no such event with such a subject."""
+    surplus: list[_Entry] = []
+    for positions in log.pages_of_positions(sorted({position for position, _ in entries})):
+        mentions, unreadable = _read_mentions(log, positions)
+        expected, compared = set(_entries_of(log, mentions)), set(positions) - unreadable
+        surplus += (entry for entry in entries if entry[0] in compared and entry not in expected)
+    return _still_stored(log, surplus)
+
+
+def _still_stored(log: EventLog, entries: Sequence[_Entry]) -> list[_Entry]:
+    """Leave out the entries that a prune has deleted since they were read."""
+    if not entries:
+        return []
+    reader = log.store.stream_reader(log.stream)
+    with log.store.read_transaction() as connection:
+        return [
+            (position, object_id)
+            for position, object_id in entries
+            if reader.positions_and_object_ids(connection, [object_id], position - 1, position)
+        ]
+
+
+def _read_mentions(log: EventLog, positions: Sequence[int]) -> tuple[list[_Mention], set[int]]:
+    """Return the subjects of the intact events at these positions, and the positions of unreadable events.
+
+    An event is unreadable if it is damaged, or if a prune has yet to delete it and it cannot be checked.
+    """
+    mentions: list[_Mention] = []
+    unreadable = set(log.line_sizes(positions))
+    for event in log.scan_positions(positions):
+        if isinstance(event, StoredEvent):
+            unreadable.discard(event.position)
+            mentions += ((event.position, subject) for subject in set(decode_line(event.line).subjects))
+        else:
+            unreadable.add(event.position)
+    return mentions, unreadable
+
+
+def _entries_of(log: EventLog, mentions: Sequence[_Mention]) -> list[_Entry]:
+    """Return the entry that the index should have for each mention."""
+    named = sorted({subject for _, subject in mentions})
+    with log.store.read_transaction() as connection:
+        ids = log.store.backend.object_ids_by_subject(connection, _stream_id(connection, log), named)
+    return [(position, ids.get(subject, _NO_ID)) for position, subject in mentions]
+
+
+def _read_position_pages(log: EventLog, spans: Iterable[int], rest: Rest) -> Iterator[Sequence[int]]:
+    """Yield the positions in these spans at which there are events, in order."""
+    head = log.head().position
+    for span in sorted(spans):
+        positions = range(span * _SPAN, min((span + 1) * _SPAN, head + 1))
+        for page in log.pages_of_positions(sorted(log.line_sizes(positions))):
+            yield page
+            rest()
+
+
+def _read_entry_pages(log: EventLog, rest: Rest) -> Iterator[list[_Entry]]:
+    """Yield the whole index of the stream, in the order of its key.
+
+    The query also returns rows of later streams. With a filter for the stream, a PostgreSQL that has no
+    statistics yet, as after a restore, may sort all of the stream's rows for each page.
+    """
+    with log.store.read_transaction() as connection:
+        stream_id = _stream_id(connection, log)
+    query = select(subjects).order_by(*subjects.c).limit(PAGE)
+    last_key = (stream_id, -MAX_POSITION, -MAX_POSITION)
+    while True:
+        with log.store.read_transaction() as connection:
+            rows = connection.execute(query.where(tuple_(*subjects.c) > last_key)).all()
+        page = [(position, object_id) for stream, object_id, position in rows if stream == stream_id]
+        yield page
+        if len(page) < PAGE:
+            return
+        last_key = tuple(rows[-1])
+        rest()
+
+
+def _correct_object_counts(log: EventLog) -> None:
+    """Make the stream's counts agree with its objects, so that a new object gets an id that nothing has.
 
     One id is skipped and counts as forgotten, which makes the writers clear their caches of ids.
     """
-    own = objects.c.stream_id == _stream_id(log)
     with lock_stream_briefly(log) as connection:
-        shared = select(objects.c.id).where(own).group_by(objects.c.id).having(func.count() > 1)
-        ids = connection.scalars(shared).all()
-        entries = select(subjects.c.position).where(subjects.c.stream_id == _stream_id(log))
-        spans = {each // _SPAN for each in connection.scalars(entries.where(subjects.c.object_id.in_(ids)))}
-        connection.execute(delete(objects).where(own, objects.c.id.in_(ids)))
-        count, highest_id = _count_objects(connection, log)
-        highest_used = connection.scalar(entries.with_only_columns(func.max(subjects.c.object_id))) or 0
         row = log.store.backend.lock_stream(connection, log.stream)
-        named = max(row.objects, highest_id, highest_used, row.forgotten + count) + 1
+        count, highest_id = _count_objects(connection, row.id)
+        used = select(func.max(subjects.c.object_id)).where(subjects.c.stream_id == row.id)
+        named = max(row.objects, highest_id, connection.scalar(used) or 0, row.forgotten + count) + 1
         stream = update(streams).where(streams.c.id == row.id)
         connection.execute(stream.values(objects=named, forgotten=named - count))
-    return spans
 
 
-def _rebuild_span(log: EventLog, span: int, ignored: Collection[int]) -> None:
-    with log.consistent_view() as now:
-        missing, surplus = _compare_span(now, span, ignored)
+def _delete_objects_with_shared_ids(log: EventLog) -> bool:
+    """Return whether there were any."""
+    with log.store.read_transaction() as connection:
+        stream_id = _stream_id(connection, log)
+        shared = _read_shared_ids(connection, stream_id)
+    for ids in batched(shared, PAGE, strict=False):
+        with lock_stream_briefly(log) as connection:
+            sharing = delete(objects).where(objects.c.stream_id == stream_id, objects.c.id.in_(ids))
+            count = connection.execute(sharing).rowcount
+            stream = update(streams).where(streams.c.id == stream_id)
+            connection.execute(stream.values(forgotten=streams.c.forgotten + count))
+    return bool(shared)
+
+
+def _remove_difference(log: EventLog, difference: _Difference) -> None:
+    missing, surplus = difference
     with lock_stream_briefly(log) as connection:
         row = log.store.backend.lock_stream(connection, log.stream)
         named = sorted({subject for _, subject in missing})
@@ -144,76 +295,31 @@ def _rebuild_span(log: EventLog, span: int, ignored: Collection[int]) -> None:
             connection.execute(stream.values(objects=row.objects + len(new_ids)))
         ids |= new_ids
         added = [(position, ids[subject]) for position, subject in missing]
-        delete_index_entries(connection, row.id, surplus + added)  # another rebuild may have been faster
+        delete_index_entries(connection, row.id, [*surplus, *added])  # another rebuild may have been faster
         if added:
             connection.execute(insert(subjects), _entry_rows(row.id, added))
 
 
-def delete_index_entries(connection: Connection, stream_id: int, entries: Sequence[tuple[int, int]]) -> None:
-    """Delete the entries with these positions and object ids."""
-    if entries:
-        statement = delete(subjects).where(*(column == bindparam(column.name) for column in subjects.c))
-        connection.execute(statement, _entry_rows(stream_id, entries))
-
-
-def _entry_rows(stream_id: int, entries: Sequence[tuple[int, int]]) -> list[dict[str, int]]:
+def _entry_rows(stream_id: int, entries: Sequence[_Entry]) -> list[dict[str, int]]:
     return [{"stream_id": stream_id, "position": position, "object_id": each} for position, each in entries]
 
 
-def _compare_span(log: EventLog, span: int, ignored: Collection[int]) -> _Difference:
-    positions = range(span * _SPAN, min((span + 1) * _SPAN, MAX_POSITION))
-    begins = log.position_before_start()
-    carried = log.scan_retained_old_events() if positions.start <= begins else ()
-    expected = {
-        (event.position, subject)
-        for event in chain(carried, log.scan(max(positions.start - 1, begins), positions[-1]))
-        if isinstance(event, StoredEvent) and event.position in positions and event.position not in ignored
-        for subject in decode_line(event.line).subjects
-    }
-    surplus = []
-    for position, subject, object_id in _read_entries(log, positions[0], positions[-1]):
-        if (position, subject) in expected:
-            expected.remove((position, subject))
-        elif position not in ignored:
-            surplus.append((position, object_id))
-    return _Difference(sorted(expected), surplus)
-
-
-def _read_entries(log: EventLog, first: int, last: int) -> Iterator[tuple[int, str, int]]:
-    """Yield position, subject and object id of the entries, except those that a prune has yet to delete.
-
-    The subject is empty if no object has the id. The database sorts each object's name before its entries. A
-    join would take quadratic time on a PostgreSQL that has no statistics yet, as after a restore.
-    """
-    names = select(objects.c.id, literal(-1).label("position"), objects.c.subject).where(
-        objects.c.stream_id == _stream_id(log)
-    )
-    entries = select(subjects.c.object_id, subjects.c.position, null()).where(
-        subjects.c.stream_id == _stream_id(log), subjects.c.position.between(first, last)
-    )
-    query = names.union_all(entries).order_by("id", "position").execution_options(yield_per=PAGE)
-    begins = log.position_before_start()
-    last_name: dict[int, str] = {}
-    with log.store.read_transaction() as connection:
-        carried = read_carried_event_checksums(connection, log.stream)
-        for object_id, position, name in connection.execute(query):
-            if name is not None:
-                last_name = {object_id: name}
-            elif position > begins or carried is None or position in carried:
-                yield position, last_name.get(object_id, ""), object_id
-
-
-def _count_objects(connection: Connection, log: EventLog) -> tuple[int, int]:
+def _count_objects(connection: Connection, stream_id: int) -> tuple[int, int]:
     """Return the number of the stored objects, and their highest id."""
-    query = select(func.count(), func.max(objects.c.id)).where(objects.c.stream_id == _stream_id(log))
+    query = select(func.count(), func.max(objects.c.id)).where(objects.c.stream_id == stream_id)
     count, highest_id = connection.execute(query).one()
     return count, highest_id or 0
 
 
-def _stream_id(log: EventLog) -> ScalarSelect[int]:
-    return select(streams.c.id).where(streams.c.name == log.stream).scalar_subquery()
+def _read_shared_ids(connection: Connection, stream_id: int) -> Sequence[int]:
+    ids = select(objects.c.id).where(objects.c.stream_id == stream_id)
+    return connection.scalars(ids.group_by(objects.c.id).having(func.count() > 1)).all()
 
 
-def _entry_hash(position: int, subject: str) -> int:
-    # Not of a tuple: sums of those hashes often stay equal when two entries swap their subjects.
-    return hash(f"{position} {subject}")
+def _stream_id(connection: Connection, log: EventLog) -> int:
+    return connection.scalar(select(streams.c.id).where(streams.c.name == log.stream)) or 0
+
+
+def _entry_hash(entry: _Entry) -> int:
+    # Not of the tuple: sums of those hashes often stay equal when two entries swap their objects.
+    return hash(str(entry))

@@ -35,7 +35,7 @@ def verify_log(log: EventLog, *, deep: bool = False, progress: Progress | None =
     """
     with log.consistent_view() as now:
         index = SubjectIndexChecker(now)
-        on_event = index.expect_subjects_of if deep else _ignore
+        on_event = index.expect_subjects_of if deep else ignore_event
         try:
             _raise_first(find_damage(now, on_event=on_event, progress=progress))
         except StoreDamaged as error:
@@ -47,16 +47,16 @@ def verify_log(log: EventLog, *, deep: bool = False, progress: Progress | None =
 
 def verify_log_start(log: EventLog) -> None:
     """Verify the start State and the retained events of `log`, a consistent view. Raises CorruptLog."""
-    _raise_first(_find_damage_of_start(log, _ignore))
+    _raise_first(_find_damage_of_start(log, ignore_event))
 
 
 def verify_events_after(log: EventLog, position: int, progress: Progress | None = None) -> None:
     """Verify the events after `position`, and the head. Raises CorruptLog."""
     with log.consistent_view() as now:
-        _raise_first(_find_damage_of_events(now, position, None, _ignore, progress))
+        _raise_first(_find_damage_of_events(now, position, None, ignore_event, progress))
 
 
-def _ignore(_: Envelope) -> None:
+def ignore_event(_: Envelope) -> None:
     pass
 
 
@@ -65,7 +65,7 @@ def find_damage(
     *,
     after: int = 0,
     until: int | None = None,
-    on_event: OnEvent = _ignore,
+    on_event: OnEvent = ignore_event,
     progress: Progress | None = None,
 ) -> Faults:
     """Yield each fault in a range of positions. Raises StoreDamaged if the database cannot read its file.
