@@ -175,6 +175,15 @@ class Store:
             self._raise_if_caused_by_upgrade(error)
             raise
 
+    def erase_deleted_rows(self) -> str | None:
+        """Remove the copies of deleted rows from an SQLite store. Return a note if some of them stay."""
+        self.require_writable()
+        try:
+            with self.translated_errors:
+                return self.backend.erase_deleted_rows()
+        except (StoreFull, StoreLocked) as error:  # the rows are deleted all the same
+            return f"deleted data may still be in the store's files until the next prune: {error}"
+
     def recreate_file_if_removed(self) -> None:
         """Recreate a deleted SQLite file, if the store was opened with `create`. Raises StoreError."""
         file = self.backend.file if isinstance(self.backend, SQLite) else None

@@ -45,7 +45,7 @@ class PruneResult(NamedTuple):
     removed: int
     carried: int
     notes: tuple[str, ...] = ()
-    """Sentences about the damage that was removed, or that has moved the cut."""
+    """Sentences about damage that was removed or has moved the cut, and about data that was not erased."""
 
 
 class _Cut(NamedTuple):
@@ -73,6 +73,22 @@ def prune(
     The cache of reports keeps the past of the jobs that span the cut. If it is behind the cut, it is filled
     up to there first. Nothing is cut if `stop` ends that fold, and the next prune resumes it.
     """
+    pruned = _delete_old_events(
+        cluster, until, dry_run=dry_run, progress=progress, stop=stop, fold_progress=fold_progress
+    )
+    note = None if dry_run else cluster.log.store.erase_deleted_rows()
+    return pruned if note is None else pruned._replace(notes=(*pruned.notes, note))
+
+
+def _delete_old_events(
+    cluster: Cluster,
+    until: int,
+    *,
+    dry_run: bool,
+    progress: Progress | None,
+    stop: Callable[[], bool],
+    fold_progress: Callable[[int, int], None],
+) -> PruneResult:
     log = cluster.log
     require_no_harm(log)
     base = log.head_before_start()

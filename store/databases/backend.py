@@ -78,6 +78,10 @@ class Backend(Protocol):
         """Write the rows in one round trip, without a lock; False if the stream has changed meanwhile."""
         ...
 
+    def erase_deleted_rows(self) -> str | None:
+        """Remove the copies of deleted rows, as far as this database allows. Return a note if that fails."""
+        ...
+
     def disk_usage(self, connection: Connection, *, by_table: bool = True) -> DiskUsage:
         """Return the size of the store on disk, without the write-ahead log. `by_table` can be slow."""
         ...

@@ -388,6 +388,9 @@ class PostgreSQL:
         with self._single.connect() as connection:
             return _write_in_one_statement(connection, rows)
 
+    def erase_deleted_rows(self) -> None:
+        """Do nothing: only the administrator can rewrite the tables and remove the server's WAL."""
+
     def disk_usage(self, connection: Connection, *, by_table: bool = True) -> DiskUsage:
         rows = connection.exec_driver_sql(
             "SELECT name, pg_total_relation_size(name::regclass) AS size FROM unnest(%s::text[]) AS name"

@@ -58,6 +58,11 @@ class Reserve:
             pages = max(1, self.max_store_bytes() // page_bytes)
             writer.execute(f"PRAGMA max_page_count = {pages}").fetchall()
 
+    def has_room_to_overwrite(self) -> bool:
+        """Return whether the write-ahead log has room for zeros in all pages that a write may free."""
+        stored = size_of(str(self._store)) + size_of(f"{self._store}-wal")
+        return _free_bytes(self._file.parent) >= min(LITTLE_SPACE_BYTES, 2 * stored)
+
     def max_store_bytes(self) -> int:
         """Return the size to which this thread may let the store's file grow. Raises StoreUnavailable."""
         own = sum(size_of(f"{self._store}{ending}") for ending in ("", "-wal", "-reserve"))

@@ -58,7 +58,9 @@ def test_a_prune_works_on_a_full_volume(volume, tmp_path, filler):
     def prune():
         head = run(GANGER, "log", "head").stdout.split()[0]
         done = run(GANGER, "log", "prune", "--before", head)
-        assert (done.returncode, done.stderr) == (0, "")
+        assert done.returncode == 0, done.stderr
+        (note,) = done.stderr.splitlines()
+        assert "the volume is too full to overwrite deleted data" in note
 
     with serving(tmp_path, through=volume) as server:
         if filler == "the store":

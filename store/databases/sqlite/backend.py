@@ -3,6 +3,7 @@
 import logging
 import os
 import sqlite3
+import time
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, closing, contextmanager
 
@@ -27,6 +28,7 @@ from ganger.store.databases.sqlite.write_ahead_log import (
     WAL_LIMIT_KEY,
     WAL_PATH_KEY,
     copy_wal_into_file,
+    restart_wal,
 )
 from ganger.store.databases.sqlite.write_queue import write_queue_of
 from ganger.store.disks import unsafe_file_system_of
@@ -39,6 +41,15 @@ log = logging.getLogger("ganger.store")
 
 BUSY_TIMEOUT_S = 5.0
 """How long to wait for another writer; a URL's `?timeout=` overrides it."""
+_RESTART_PAUSE_S = 0.05
+_NOT_OVERWRITTEN = (
+    "the volume is too full to overwrite deleted data, which stays in the store's file until new events "
+    "replace it"
+)
+_STILL_READ = (
+    "deleted data is still in the store's files, because a long read such as a backup needs it, or the "
+    "volume is full: prune again later to erase it"
+)
 _TABLE_SIZES = "SELECT tbl_name, sum(pgsize) AS size FROM dbstat JOIN sqlite_master USING (name) GROUP BY 1"
 
 
@@ -64,6 +75,7 @@ class SQLite:
         wal_limit = WAL_LIMIT if self.reserve is None else self.reserve.wal_limit
         self._upkeep = DelayedCall(self._checkpoint_and_reserve, CHECKPOINT_DELAY_S) if is_lasting else None
         self._checkpoint_failure: str | None = None
+        self._has_skipped_overwriting = False
         unwritten = self._path if read_only else None
         uri_options = {} if unwritten is None else uri_options_if_unwritable(unwritten)
         if unwritten and uri_options:
@@ -94,8 +106,7 @@ class SQLite:
             # On macOS, a plain fsync leaves the data in the drive's cache. Other systems ignore this.
             connection.execute("PRAGMA fullfsync = ON")
             connection.execute("PRAGMA foreign_keys = ON")
-            # Some builds zero each freed page, so that a prune would need as much space as it frees.
-            connection.execute("PRAGMA secure_delete = FAST")
+            connection.execute("PRAGMA secure_delete = ON")  # see _choose_overwriting
             (file,) = connection.execute("SELECT CAST(file AS BLOB) FROM pragma_database_list").fetchone()
             record.info[WAL_PATH_KEY] = f"{os.fsdecode(file)}-wal"
             record.info[WAL_LIMIT_KEY] = wal_limit
@@ -105,6 +116,7 @@ class SQLite:
             connection.execute(f"PRAGMA query_only = {read_only}")
 
         event.listen(self.engine, "begin", begin_transaction)
+        event.listen(self.writer, "begin", self._choose_overwriting)
         if unwritten and self._is_immutable:
             fail_if_file_changes(self.engine, unwritten)
 
@@ -142,6 +154,31 @@ class SQLite:
             yield connection
         if self._upkeep is not None:
             self._upkeep.request()
+
+    def _choose_overwriting(self, writer: Connection) -> None:
+        """Have freed pages overwritten, unless the volume is too full.
+
+        The zeros pass through the write-ahead log, so a deletion needs as much space as it frees. `FAST`
+        overwrites only within the pages that are written anyway. A plain append does not get here.
+        """
+        has_room = self.reserve is None or self.reserve.has_room_to_overwrite()
+        driver_of(writer).execute(f"PRAGMA secure_delete = {'ON' if has_room else 'FAST'}")
+        if not has_room:
+            self._has_skipped_overwriting = True
+
+    def erase_deleted_rows(self) -> str | None:
+        """Bring the overwritten pages into the file, and drop their old versions in the write-ahead log."""
+        if self._has_skipped_overwriting:
+            self._has_skipped_overwriting = False
+            return _NOT_OVERWRITTEN
+        deadline = time.monotonic() + self.lock_timeout_s
+        while True:
+            with self.write_transaction() as writer:
+                if restart_wal(writer):
+                    return None
+            if time.monotonic() >= deadline:
+                return _STILL_READ
+            time.sleep(_RESTART_PAUSE_S)
 
     def fill_reserve_if_needed(self) -> None:
         if self.reserve is not None:

@@ -65,6 +65,26 @@ def checkpoint_under_write_lock(writer: Connection) -> None:
     driver_of(writer).execute("BEGIN IMMEDIATE")
 
 
+def restart_wal(writer: Connection) -> bool:
+    """Try to leave only one page in the write-ahead log, and commit. Return whether that has worked.
+
+    After a checkpoint, the next commit starts the log again, and cuts its file to `journal_size_limit`.
+    A reader of the log prevents that. `wal_checkpoint(TRUNCATE)` would wait for readers while it blocks all
+    writers, and can fall back to a checkpoint without the write lock.
+    """
+    checkpoint_under_write_lock(writer)
+    driver = driver_of(writer)
+    (page_bytes,) = driver.execute("PRAGMA page_size").fetchone()
+    (version,) = driver.execute("PRAGMA user_version").fetchone()
+    driver.execute("PRAGMA journal_size_limit = 0")
+    try:
+        driver.execute(f"PRAGMA user_version = {version}")  # a write that changes nothing
+        driver.execute("COMMIT")
+    finally:
+        driver.execute(f"PRAGMA journal_size_limit = {writer.info[WAL_LIMIT_KEY]}")
+    return size_of(writer.info[WAL_PATH_KEY]) < 2 * page_bytes
+
+
 def copy_wal_into_file(writer: Connection) -> bool:
     """Return whether all was copied. Readers of an older state can prevent that."""
     with writer.engine.connect() as other:
