@@ -51,7 +51,7 @@ def accepts_gzip(accepted: Iterable[str]) -> bool:
 
 
 class _GzipSender:
-    """Gzips one response. Its headers are sent at once, since a client of a quiet watch waits for them."""
+    """Gzips one response. Its headers alone decide whether to do so, since a stream has no known length."""
 
     def __init__(self, send: Send, state: dict[str, Any]) -> None:
         self._send = send

@@ -9,7 +9,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final, Protocol, cast
 
-from ganger.api.unread_answers import SendLimitedConnection, UnreadAnswers
+from ganger.api.answer_room import AnswerRoom
+from ganger.api.unread_answers import SendLimitedConnection
 
 REQUEST_TIMEOUT_S: Final = 10.0
 """Seconds in which the headers of a request must arrive, and after them each `MIN_BODY_BYTES` bytes of its
@@ -120,5 +121,5 @@ class TimeLimitedConnection(SendLimitedConnection):
 
 def limited_http_protocol() -> type[asyncio.Protocol]:
     """Return the `http` setting of one uvicorn server, with the limits on time, headers and connections."""
-    protocol = partial(TimeLimitedConnection, idle=IdleConnections(), unread=UnreadAnswers())
+    protocol = partial(TimeLimitedConnection, idle=IdleConnections(), room=AnswerRoom())
     return cast(type[asyncio.Protocol], protocol)

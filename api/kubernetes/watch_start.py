@@ -86,6 +86,7 @@ async def _stream_watch_lines(
     except GangerError as error:
         yield encode_watch_error(error)
         return
+    yield b""  # the headers leave with the first part, and the client of a quiet watch waits for them
     async for lines in releasing_parts(watch_event_lines(served.broadcast, wanted, position)):
         yield lines
 

@@ -10,6 +10,7 @@ import pytest
 import uvicorn
 from uvicorn.server import ServerState
 
+from ganger.api.answer_room import AnswerRoom
 from ganger.api.header_limit import MAX_HEADER_BYTES
 from ganger.api.idle_connections import (
     MIN_BODY_BYTES,
@@ -17,7 +18,6 @@ from ganger.api.idle_connections import (
     IdleConnections,
     TimeLimitedConnection,
 )
-from ganger.api.unread_answers import UnreadAnswers
 
 HEAD = b"GET / HTTP/1.1\r\nHost: localhost\r\n"
 BODY = b"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 99999\r\n\r\n"
@@ -64,7 +64,7 @@ class Clients:
         wire = FakeTransport()
         connection = TimeLimitedConnection(
             idle=self._idle,
-            unread=UnreadAnswers(),
+            room=AnswerRoom(),
             later=self._put_off,
             config=self._config,
             server_state=ServerState(),

@@ -108,6 +108,21 @@ def test_signal_stops_the_server_cleanly_despite_an_open_log_stream(tmp_path: Pa
         server.follow_until("PodBound")
 
 
+@pytest.mark.slow
+def test_quiet_streams_send_their_headers_at_once(tmp_path: Path) -> None:
+    paths = (
+        f"{PODS}?watch=true",
+        f"{NODES}?watch=true&resourceVersion=1",
+        f"{GANGER_V1}/log?type=PodBound",
+        f"{GANGER_V1}/periods",
+    )
+    with serving(tmp_path) as server:
+        server.post(NODES, node("n"))
+        for path in paths:
+            with server.client.stream("GET", path, headers={"Accept": "text/event-stream, */*"}) as stream:
+                assert stream.status_code == 200
+
+
 def test_allowed_host_option_admits_only_those_hosts_and_localhost(tmp_path: Path) -> None:
     names = ("--allowed-host", "ganger.example.com", "--allowed-host", "gpu-box")
     with serving(tmp_path, "--no-worker", *names) as server:
