@@ -2,9 +2,10 @@
 
 import logging
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from functools import partial
 from typing import Annotated, Final, cast
 
 from fastapi import Depends, Request
@@ -19,11 +20,14 @@ from ganger.api.tenants.read_names import ReadNames
 from ganger.audit.all_periods.shared_list import SharedPeriodList
 from ganger.audit.rejection_causes.examination import ExaminationCache
 from ganger.changes.past_harm import PastHarm
-from ganger.domain.errors import NotFound
+from ganger.domain.errors import CorruptLog, NotFound
+from ganger.domain.events import Event
 from ganger.domain.kube.times import SECOND
+from ganger.domain.state.state import State
+from ganger.store.appending_log import AppendingLog
 from ganger.store.background_verifier import BackgroundVerifier
 from ganger.store.engine import Store
-from ganger.store.errors import StoreUnavailable, StoreWentBack
+from ganger.store.errors import StoreError, StoreUnavailable, StoreWentBack
 from ganger.store.health import HealthChecker, check_readable, check_writable
 from ganger.store.leases import is_settled
 from ganger.store.log import EventLog
@@ -32,6 +36,7 @@ from ganger.whatif.remedy_simulation import RemedySimulator
 from ganger.why.help_cache import HelpCache
 from ganger.worker.clocks import Clock, steady_us, wall_us
 from ganger.worker.cluster import CLUSTER_NAME, CLUSTER_NAME_RULE, Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.cycle_worker import SERVER_LIMITS, Worker
 from ganger.worker.pool import Pool
 from ganger.worker.requests import RequestBatcher
@@ -41,6 +46,9 @@ WRITERS: Final = 8
 
 OPENERS: Final = 4
 """Threads that open clusters. A log without snapshots takes minutes, which must not delay other answers."""
+
+MAX_UNREAD: Final = 1_000
+"""About so many events of this server's writers can be missing in the State of its readers."""
 
 LONG_REST_US: Final = 86_400 * SECOND
 """A simulated log whose last event is older may be an incident that the user only wants to read."""
@@ -63,7 +71,7 @@ class Clusters(ClusterOpener):
         *,
         clock: Callable[[], Clock],
         work: bool,
-        saved: Cluster | None = None,
+        saved: ClusterView | None = None,
     ) -> None:
         self.store = store
         self.default = default
@@ -82,7 +90,9 @@ class Clusters(ClusterOpener):
         self._writers = ThreadPoolExecutor(WRITERS, "requests")
         self._opening: dict[str, threading.Lock] = {}
         self._saved = saved
-        self._open = {} if saved is None else {default: self._start_serving(saved)}
+        self._open = (
+            {} if saved is None else {default: self._start_serving(saved, AppendingLog(store, default))}
+        )
         self._closed = False
         self.open(default)
         self.verifier.refresh_marks()
@@ -112,7 +122,8 @@ class Clusters(ClusterOpener):
         with self._opening.setdefault(name, threading.Lock()):  # others need not wait for a long log
             served = self._open.get(name)
             if served is None:
-                served = self._open[name] = self._start_serving(self._open_cluster(name))
+                events = AppendingLog(self.store, name, is_followed=True)
+                served = self._open[name] = self._start_serving(self._open_view(events), events)
             elif served.log.seen.loss is not None:
                 served.tail.close()
                 self.searches.end_searches_of(served.log)
@@ -127,7 +138,8 @@ class Clusters(ClusterOpener):
         for name, opening in self._opening.copy().items():
             with opening:
                 if name in self._open and name not in self.names:
-                    self.names[name] = ReadNames(self._open[name].cluster)
+                    served = self._open[name]
+                    self.names[name] = ReadNames(served.cluster, served.requests.cluster)
 
     def end_watches(self) -> None:
         """End all open watches and event streams."""
@@ -171,27 +183,35 @@ class Clusters(ClusterOpener):
             if served.log.seen.loss is not None:
                 self.open(served.log.stream)
 
-    def _open_cluster(self, name: str) -> Cluster:
-        cluster = Cluster.open(
-            self.store,
-            name,
-            clock=self._clock(),
-            for_the_past=self.store.read_only,
-            progress=self._raise_if_closed,
-        )
+    def _open_view(self, events: EventLog) -> ClusterView:
+        cluster = ClusterView.of_log(events, clock=self._clock())
+        cluster.load(for_the_past=self.store.read_only, progress=self._raise_if_closed)
         self.verifier.add_log(cluster.log, cluster.log.head().position)
         if self._schedules:
             _warn_if_log_has_rested(cluster)
         return cluster
 
-    def _start_serving(self, cluster: Cluster) -> ServedCluster:
-        cluster.is_served = True
+    def _start_serving(self, view: ClusterView, events: AppendingLog) -> ServedCluster:
+        """Serve `view` to readers. The writers' State is only folded when someone writes."""
+        writing = Cluster.of_log(events, clock=view.clock)
+        writing.listen(partial(self._keep_up, view))
+        view.is_served = writing.is_served = True
         if self.indexes_names:
-            self.names[cluster.log.stream] = ReadNames(cluster)
-        self.metrics.add_cluster(cluster)
-        return self._build_served_cluster(cluster, RequestBatcher(cluster, self._writers))
+            self.names[events.stream] = ReadNames(view, writing)
+        self.metrics.add_cluster(view)
+        return self._build_served_cluster(view, RequestBatcher(writing, self._writers))
 
-    def _build_served_cluster(self, cluster: Cluster, requests: RequestBatcher) -> ServedCluster:
+    def _keep_up(self, view: ClusterView, _state: State, events: Sequence[Event]) -> None:
+        """Let `view` follow now and then without a reader, so that the next one has little to fold."""
+
+        def follow() -> None:
+            with suppress(StoreError, CorruptLog):  # the next reader meets the same error, and reports it
+                view.refresh()
+
+        if (events[0].position - 1) // MAX_UNREAD != events[-1].position // MAX_UNREAD and not self._closed:
+            self.openers.submit(follow)
+
+    def _build_served_cluster(self, cluster: ClusterView, requests: RequestBatcher) -> ServedCluster:
         """Build a ServedCluster with empty caches."""
         help_cache = HelpCache(cluster)
         periods = SharedPeriodList(cluster, is_complete=cluster is self._saved)
@@ -204,11 +224,11 @@ class Clusters(ClusterOpener):
             raise StoreUnavailable("the server is shutting down: try again")
 
     def _create_worker(self, name: str) -> Worker:
-        cluster = self.open(name).cluster
+        cluster = self.open(name).requests.cluster
         return Worker(cluster, limits=SERVER_LIMITS, timed=self.metrics.make_attempt_time_observer(cluster))
 
 
-def _warn_if_log_has_rested(cluster: Cluster) -> None:
+def _warn_if_log_has_rested(cluster: ClusterView) -> None:
     """Warn that an old simulated log will continue at today's time, which lengthens all its waits."""
     state = cluster.state
     if state.position == 0 or state.observed is not None:

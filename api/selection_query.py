@@ -8,7 +8,7 @@ from ganger.domain.kube.phrase import Ref
 from ganger.history.selection import EventSelection
 from ganger.history.times.moments import MOMENT_FORMS
 from ganger.questions.named_objects import Purpose
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 
 class SinceUntilQuery(BaseModel):
@@ -25,11 +25,11 @@ class SelectionQuery(SinceUntilQuery):
         None, description="only this job, Pod, or group with its tree: `ml/train` or `podgroup/ml/train`"
     )
 
-    def to_selection(self, request: Request, cluster: Cluster) -> EventSelection:
+    def to_selection(self, request: Request, cluster: ClusterView) -> EventSelection:
         """Return the selection for the request's user. Raises as `find_object`."""
         return EventSelection(since=self.since, until=self.until, object=self.find_object(request, cluster))
 
-    def find_object(self, request: Request, cluster: Cluster, namespace: str | None = None) -> Ref | None:
+    def find_object(self, request: Request, cluster: ClusterView, namespace: str | None = None) -> Ref | None:
         """Return what `object` names. It can block. Raises BadRequest, Forbidden or NotFound."""
         if not self.object:
             return None

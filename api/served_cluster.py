@@ -20,7 +20,7 @@ from ganger.api.log_stream import LogGrowthWaiter
 from ganger.api.pages.page_cache import PageCache
 from ganger.api.pages.update_pacer import UpdatePacer
 from ganger.store.log import EventLog
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.requests import RequestBatcher
 
 
@@ -28,7 +28,8 @@ from ganger.worker.requests import RequestBatcher
 class ServedCluster:
     """An open cluster, with its queue of writes, its watch streams and its caches."""
 
-    cluster: Cluster
+    cluster: ClusterView
+    """What readers see. Writers have a State of their own, in `requests`, so that no read waits for a write."""
     log: EventLog
     """The log that the followers and the cached answers are about."""
     requests: RequestBatcher
@@ -55,7 +56,9 @@ class ServedCluster:
         self.tail.close()
 
 
-def serve_cluster(cluster: Cluster, requests: RequestBatcher, tool_caches: Iterable[object]) -> ServedCluster:
+def serve_cluster(
+    cluster: ClusterView, requests: RequestBatcher, tool_caches: Iterable[object]
+) -> ServedCluster:
     """Build a ServedCluster with a new log watcher and a new watch broadcaster."""
     store, stream = cluster.log.store, cluster.log.stream
     tail = LogGrowthWaiter(store, stream)

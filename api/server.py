@@ -32,7 +32,7 @@ from ganger.schedule.scheduler_metrics import SchedulerMetrics
 from ganger.store.engine import open_store
 from ganger.store.space import SpaceWatch, watch_space
 from ganger.worker.clocks import SystemClock
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.heap import use_one_malloc_arena
 from ganger.worker.listed_cluster import ListedCluster
 
@@ -106,7 +106,7 @@ def serve(
     return 0
 
 
-def serve_saved_cluster(cluster: Cluster, endpoint: Endpoint) -> None:
+def serve_saved_cluster(cluster: ClusterView, endpoint: Endpoint) -> None:
     """Serve a cluster that was read from a file, with a stopped clock, until SIGTERM or SIGINT."""
     if isinstance(cluster, ListedCluster):
         cluster.write_log()

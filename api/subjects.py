@@ -22,7 +22,7 @@ from ganger.history.times.moments import Moment
 from ganger.questions.errors import WrongUse
 from ganger.questions.named_objects import NameResolver, Purpose, ResolvedName
 from ganger.questions.targets import NAME_FORMS, NameQuery
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 
 def parse_path_kind(text: str, *, namespaced: bool) -> Kind:
@@ -38,7 +38,7 @@ def parse_history_kind(text: str, *, namespaced: bool) -> Kind:
     return _require_scope(find_recorded_kind(text) or _kind_in_path(text, namespaced), namespaced=namespaced)
 
 
-def find_job_in_path(cluster: Cluster, state: State, named: Ref) -> NameMatch:
+def find_job_in_path(cluster: ClusterView, state: State, named: Ref) -> NameMatch:
     """Return the job of a path, or what is left of it. Raises NotFound, and WrongPath for an unknown kind."""
     try:
         return JobFinder(cluster, state, named.namespace, only=True).find_in_namespace(named.kind, named.name)
@@ -92,7 +92,7 @@ def parse_subject(request: Request, text: str, field: str = "entity") -> str:
 
 def resolve_parameter(
     request: Request,
-    cluster: Cluster,
+    cluster: ClusterView,
     text: str,
     purpose: Purpose,
     *,
@@ -113,7 +113,7 @@ def resolve_parameter(
 
 def find_job_for_path(
     request: Request,
-    cluster: Cluster,
+    cluster: ClusterView,
     named: Ref,
     purpose: Purpose,
     at: Moment | None,
@@ -144,7 +144,7 @@ def with_location_of_job(request: Request, response: Response, job: Ref) -> Resp
 
 
 def make_name_resolver(
-    request: Request, cluster: Cluster, purpose: Purpose, load_state: Callable[[], State]
+    request: Request, cluster: ClusterView, purpose: Purpose, load_state: Callable[[], State]
 ) -> NameResolver:
     """Return a resolver that finds only what the request's user may see."""
     access = user_access_of(request)

@@ -18,7 +18,7 @@ from ganger.domain.state.state import State
 from ganger.history.cursors import position_of_cursor
 from ganger.history.times.moments import MOMENT_FORMS, Moment, parse_time_us, resolve_moment
 from ganger.history.times.present import present_time
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 DRY_RUN_HELP = "`All`: validate, and change nothing"
 AT_HELP = f"as of {MOMENT_FORMS}; now if left out"
@@ -34,7 +34,7 @@ To = Annotated[str | None, Query(description="the same as `until`")]
 Position = Annotated[int, Path(ge=0, description="a position of the event log")]
 
 
-def parse_moment(cluster: Cluster, at: str, field: str = "at", *, may_precede: bool = False) -> Moment:
+def parse_moment(cluster: ClusterView, at: str, field: str = "at", *, may_precede: bool = False) -> Moment:
     """Parse a URL parameter that is a time, an age or a log position. Raises BadRequest or Expired.
 
     Expired is raised for the future, and for a time before the start of the log unless `may_precede` is set.
@@ -57,7 +57,7 @@ def pick_aliased_parameter(
 
 
 def parse_optional_moment(
-    cluster: Cluster, field: str, text: str | None, *, may_precede: bool = False
+    cluster: ClusterView, field: str, text: str | None, *, may_precede: bool = False
 ) -> Moment | None:
     return None if text is None else parse_moment(cluster, text, field, may_precede=may_precede)
 
@@ -69,14 +69,14 @@ def check_event_types(types: Iterable[str]) -> None:
             raise bad_value_error("type", each, f"must be one of {', '.join(sorted(PAYLOADS))}")
 
 
-def check_not_future(cluster: Cluster, position: int, field: str) -> None:
+def check_not_future(cluster: ClusterView, position: int, field: str) -> None:
     """Raise Expired if the parameter `field` is a position in the future."""
     head = cluster.log.head().position
     if position > head:
         raise Expired(f"{field} {position} is in the future: the log ends at {head}")
 
 
-def start_of_page(cluster: Cluster, after: int, cursor: str | None) -> int:
+def start_of_page(cluster: ClusterView, after: int, cursor: str | None) -> int:
     """Return the position after which a page begins. Raises BadRequest or Expired."""
     if not cursor:
         check_not_future(cluster, after, "after")
@@ -87,7 +87,7 @@ def start_of_page(cluster: Cluster, after: int, cursor: str | None) -> int:
 
 
 @contextmanager
-def state_as_of(cluster: Cluster, at: str | None) -> Iterator[tuple[State, int]]:
+def state_as_of(cluster: ClusterView, at: str | None) -> Iterator[tuple[State, int]]:
     """Yield the cluster's State and the time (µs) as of `at`, or of now if that is None.
 
     The State does not change inside the context. Raises the errors of `parse_moment`.
@@ -101,14 +101,14 @@ def state_as_of(cluster: Cluster, at: str | None) -> Iterator[tuple[State, int]]
         yield cluster.state, present_time(cluster)
 
 
-def copy_of_state_as_of(cluster: Cluster, at: str | None) -> tuple[State, int]:
+def copy_of_state_as_of(cluster: ClusterView, at: str | None) -> tuple[State, int]:
     """Return the State and time as of `at`, copied if live, so that slow work cannot block the scheduler."""
     with state_as_of(cluster, at) as (state, now):
         return state.fork(share_pods=False) if at is None else state, now
 
 
 @contextmanager
-def state_for_user(request: Request, cluster: Cluster, at: str | None) -> Iterator[tuple[State, int]]:
+def state_for_user(request: Request, cluster: ClusterView, at: str | None) -> Iterator[tuple[State, int]]:
     """Yield the State and time as of `at`; a copy for restricted users, whose access checks can block."""
     with state_as_of(cluster, at) as (state, now):
         if user_access_of(request).sees_all:
@@ -118,7 +118,7 @@ def state_for_user(request: Request, cluster: Cluster, at: str | None) -> Iterat
     yield unlocked, now
 
 
-def parse_time(cluster: Cluster, field: str, text: str | None) -> int | None:
+def parse_time(cluster: ClusterView, field: str, text: str | None) -> int | None:
     """Parse a URL parameter to a time in µs; None if it is absent. Raises BadRequest or Expired."""
     if text is None:
         return None

@@ -6,15 +6,15 @@ keys, and *requirements*: the oldest release that can read an event of a new typ
 
 import hashlib
 from collections.abc import Callable, Mapping, Sequence
-from typing import NamedTuple, Protocol
+from typing import NamedTuple
 
 import msgspec
 
-from ganger.domain.errors import GangerError, PositionConflict
+from ganger.domain.errors import PositionConflict
 from ganger.domain.events.envelope import Draft, Envelope, encode_line, is_utf8_encodable
 from ganger.domain.events.hash_chain import chained_hash
 from ganger.store.chain import LogHead, StoredEvent
-from ganger.store.errors import CommitConflict, IdempotencyMismatch, StaleEpoch
+from ganger.store.errors import IdempotencyMismatch, StaleEpoch
 from ganger.store.releases import EVENT_RELEASES, KIND_RELEASES, Requirement, event_feature, kind_feature
 from ganger.store.rows import (
     EventRow,
@@ -26,16 +26,12 @@ from ganger.store.rows import (
     SubjectRow,
 )
 
-Guard = Callable[[Sequence[StoredEvent]], bool]
-"""A test of whether a decision is still valid after the events appended since its snapshot."""
-
 
 class EventBatch(msgspec.Struct, frozen=True, kw_only=True):
     """Events to append atomically, with the preconditions of the append.
 
     `at` is the caller's time in microseconds. The log must still end at position `expected`, and the caller's
-    lease `epoch` must be current. `guard` must accept any events appended after `snapshot_position`. A batch
-    that repeats an idempotency key gets the result of the first one.
+    lease `epoch` must be current. A batch that repeats an idempotency key gets the result of the first one.
     """
 
     drafts: Sequence[Draft]
@@ -43,12 +39,8 @@ class EventBatch(msgspec.Struct, frozen=True, kw_only=True):
     expected: int | None = None
     idempotency_key: str | None = None
     epoch: int | None = None
-    guard: Guard | None = None
-    snapshot_position: int | None = None
 
     def __post_init__(self) -> None:
-        if (self.guard is None) != (self.snapshot_position is None):
-            raise ValueError("guard and snapshot_position must be given together")
         for subjects in {draft.subjects: None for draft in self.drafts}:
             before = None
             for subject in subjects:
@@ -73,21 +65,8 @@ class Appended(NamedTuple):
     replayed: bool = False
 
 
-AppendOutcome = Appended | GangerError
-"""The result of one of several batches."""
-
-OutcomeCheck = Callable[[Sequence[AppendOutcome]], None]
-"""Called with the results of all batches before they are durable; raises an error to cancel them."""
-
-
-class StreamHistory(Protocol):
-    """Read access to a stream's stored events and idempotency keys, which an append checks."""
-
-    def find_idempotency_key(self, key: str) -> IdempotentAppend | None:
-        """Return the earlier append that used this idempotency key; None if the key is unused."""
-        ...
-
-    def events_after(self, after: int) -> Sequence[StoredEvent]: ...
+FindKey = Callable[[str], IdempotentAppend | None]
+"""Returns the stored append that used an idempotency key; None if the key is unused."""
 
 
 class PendingRows:
@@ -163,16 +142,33 @@ class PendingRows:
 
 
 class PendingAppends(PendingRows):
-    """The batches of one append transaction, checked and turned into rows that are not yet written."""
+    """The batches of one append transaction, checked and turned into rows that are not yet written.
 
-    def __init__(self, stream: str, head: StreamRow, known: Mapping[str, int], past: StreamHistory) -> None:
+    Only `to_rows` reads `known`, so that one query can first fetch the ids of all `subjects`.
+    """
+
+    def __init__(self, stream: str, head: StreamRow, known: Mapping[str, int], find_key: FindKey) -> None:
         super().__init__(stream, head, known)
-        self._past = past
+        self._find_stored_key = find_key
+        self._drafts: list[Draft] = []
+
+    def subjects(self) -> set[str]:
+        return {subject for draft in self._drafts for subject in draft.subjects}
+
+    def to_rows(self) -> RowsToWrite:
+        """Index the events, and return all rows. Call it once, after the last batch."""
+        head, objects = self.head, self.head.objects
+        for position, draft in enumerate(self._drafts, self._before.position + 1):
+            objects = self._index_subjects(position, draft.subjects, objects)
+        self.head = head.with_head(
+            position=head.position, chain_hash=head.hash, at_us=head.at_us, objects=objects
+        )
+        return super().to_rows()
 
     def append(self, batch: EventBatch) -> Appended:
         """Add `batch` at the head.
 
-        Raises IdempotencyMismatch, StaleEpoch, PositionConflict or CommitConflict, and adds nothing.
+        Raises IdempotencyMismatch, StaleEpoch or PositionConflict, and adds nothing.
         """
         key = batch.idempotency_key
         digest = b"" if key is None else hash_drafts(batch.drafts)
@@ -197,27 +193,12 @@ class PendingAppends(PendingRows):
             raise StaleEpoch(self.stream, epoch=batch.epoch, current=head.lease_epoch)
         if batch.expected is not None and batch.expected != head.position:
             raise PositionConflict(self.stream, expected=batch.expected, head=head.position)
-        if batch.guard is not None and batch.snapshot_position is not None:
-            tail = self._events_after(batch.snapshot_position)
-            pruned = len(tail) < head.position - batch.snapshot_position
-            if pruned or (tail and not batch.guard(tail)):
-                raise CommitConflict(
-                    self.stream, snapshot_position=batch.snapshot_position, head=head.position
-                )
 
     def _find_idempotency_key(self, key: str) -> IdempotentAppend | None:
         for _, used, first, last, digest in self._keys:
             if used == key:
                 return IdempotentAppend(first, last, digest, self._event_at(last).hash)
-        return self._past.find_idempotency_key(key)
-
-    def _events_after(self, after: int) -> Sequence[StoredEvent]:
-        """Return the events after a position, both the stored ones and this transaction's unwritten ones."""
-        start = self._before.position
-        added = [
-            self._event_at(position) for position in range(max(after, start) + 1, self.head.position + 1)
-        ]
-        return added if after >= start else [*self._past.events_after(after), *added]
+        return self._find_stored_key(key)
 
     def _event_at(self, position: int) -> StoredEvent:
         row = self._events[position - self._before.position - 1]
@@ -225,7 +206,7 @@ class PendingAppends(PendingRows):
 
     def _add_drafts(self, drafts: Sequence[Draft], at: int) -> None:
         head = self.head
-        stream_id, position, chain_hash, objects = head.id, head.position, head.hash, head.objects
+        stream_id, position, chain_hash = head.id, head.position, head.hash
         batch = position + 1
         for draft in drafts:
             if (draft.type, draft.version) in EVENT_RELEASES:
@@ -234,16 +215,8 @@ class PendingAppends(PendingRows):
             line = encode_line(draft, position=position, batch=batch, at=at)
             chain_hash = chained_hash(chain_hash, line)
             self._events.append((stream_id, position, draft.type, at, line, chain_hash))
-            objects = self._index_subjects(position, draft.subjects, objects)
-        self.head = head.with_head(position=position, chain_hash=chain_hash, at_us=at, objects=objects)
-
-
-def append_or_return_error(pending: PendingAppends, batch: EventBatch) -> AppendOutcome:
-    """Return a refusal as a result, so that it does not cancel the other batches of the transaction."""
-    try:
-        return pending.append(batch)
-    except GangerError as refusal:
-        return refusal
+        self._drafts += drafts
+        self.head = head.with_head(position=position, chain_hash=chain_hash, at_us=at, objects=head.objects)
 
 
 def hash_drafts(drafts: Sequence[Draft]) -> bytes:

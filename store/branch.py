@@ -7,20 +7,15 @@ follows from the hash at the position.
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 
-from ganger.domain.errors import PositionConflict
 from ganger.store.append import (
-    AppendOutcome,
-    EventBatch,
-    OutcomeCheck,
     PendingAppends,
-    append_or_return_error,
 )
 from ganger.store.appending_log import ExtraWrite
 from ganger.store.chain import LogHead, StoredEvent
 from ganger.store.continued_log import ContinuedLog
 from ganger.store.errors import StoreError
 from ganger.store.log import EventLog
-from ganger.store.rows import IdempotentAppend, StreamRow
+from ganger.store.rows import StreamRow
 from ganger.store.snapshots import LoadedSnapshot, Snapshot, Snapshots
 
 
@@ -40,25 +35,11 @@ class Branch(ContinuedLog):
         self._positions: dict[str, list[int]] = {}
 
     @contextmanager
-    def locked_until_append(self) -> Iterator[None]:
-        yield  # no other process can write to a branch
-
-    def append_all(
-        self,
-        batches: Sequence[EventBatch],
-        *,
-        expected: int | None = None,
-        check: OutcomeCheck | None = None,
-        alongside: ExtraWrite | None = None,
-    ) -> list[AppendOutcome]:
-        """Append the batches in memory only, with the checks of `EventLog.append_all`."""
-        assert alongside is None, "a branch has no transaction"
-        if expected is not None and expected != self._row.position:
-            raise PositionConflict(self.stream, expected=expected, head=self._row.position)
-        unwritten = PendingAppends(self.stream, self._row, self._ids, self)
-        outcomes = [append_or_return_error(unwritten, batch) for batch in batches]
-        if check is not None:
-            check(outcomes)
+    def transaction(self, alongside: ExtraWrite | None = None) -> Iterator[PendingAppends]:
+        """Append as `AppendingLog.transaction` does, in memory. Idempotency keys are not remembered."""
+        assert alongside is None, "a branch has no database"
+        unwritten = PendingAppends(self.stream, self._row, self._ids, lambda _key: None)
+        yield unwritten
         rows = unwritten.to_rows()
         self._own += (StoredEvent(*event[1:]) for event in rows.events)
         self._ids.update(unwritten.new_ids)
@@ -66,18 +47,10 @@ class Branch(ContinuedLog):
         for _, object_id, position in rows.subjects:
             self._positions.setdefault(self._subjects[object_id], []).append(position)
         self._row = unwritten.head
-        return outcomes
 
     def head(self) -> LogHead:
         """Return the position, hash and time of the newest event; the branch point if none was added."""
         return LogHead(self._row.position, self._row.hash, self._row.at_us)
-
-    def find_idempotency_key(self, key: str) -> IdempotentAppend | None:
-        """Return None: the idempotency keys of the trunk do not apply to a branch."""
-        return None
-
-    def events_after(self, after: int) -> Sequence[StoredEvent]:
-        return list(self.read(after))
 
     def _event_at(self, position: int) -> StoredEvent:
         return self._own[position - self.base.position - 1]

@@ -37,7 +37,6 @@ from ganger.store.errors import (
 )
 from ganger.store.location import parse_location, sqlite_path
 from ganger.store.requirement_rows import read_requirements
-from ganger.store.rows import RowsToWrite
 from ganger.store.schema_revision import StoreVersion, emulate_current_schema
 from ganger.store.stream_reader import StreamReader
 from ganger.text.url_masking import mask_secrets
@@ -164,16 +163,6 @@ class Store:
     def stream_reader(self, stream: str) -> StreamReader:
         """Return the stream's SQL reader, so that EventLog need not import SQLAlchemy."""
         return StreamReader(stream)
-
-    def write_if_head_unchanged(self, rows: RowsToWrite) -> bool:
-        """Write the rows without a lock; False if the stream has changed meanwhile. Raises StoreError."""
-        self.require_writable()
-        try:
-            with self.translated_errors:
-                return self.backend.write_if_head_unchanged(rows)
-        except GangerError as error:
-            self._raise_if_caused_by_upgrade(error)
-            raise
 
     def erase_deleted_rows(self) -> str | None:
         """Remove the copies of deleted rows from an SQLite store. Return a note if some of them stay."""

@@ -147,6 +147,10 @@ class ConnectionLost(StoreUnavailable):
     """The connection was lost during a write: it was committed completely, or not at all."""
 
 
+class RolledBack(StoreUnavailable):
+    """The connection was lost during an append, and nothing of it was committed."""
+
+
 class StoreWentBack(StoreError):
     """The store lost commits that this process has already read, so its cached results are invalid."""
 

@@ -31,8 +31,8 @@ class FairLock:
     def is_held_by_this_thread(self) -> bool:
         return self._owner == threading.get_ident()
 
-    def acquire(self, seconds_left: Callable[[], float] | None = None, *, first: bool = False) -> bool:
-        """Wait for the lock, with `first` ahead of the queue. The thread that has it gets it again at once.
+    def acquire(self, seconds_left: Callable[[], float] | None = None) -> bool:
+        """Wait for the lock. The thread that has it gets it again at once.
 
         Returns False, without the lock, once `seconds_left` returns 0 or less.
         """
@@ -46,10 +46,10 @@ class FairLock:
                 return True
             turn, arrival = threading.Lock(), time.monotonic()
             turn.acquire()
-            self._queue.insert(0 if first else len(self._queue), (me, turn))
+            self._queue.append((me, turn))
         try:
             while (left := None if seconds_left is None else seconds_left()) is None or left > 0:
-                if self._wait_for_turn(turn, left):
+                if turn.acquire(timeout=min(left or -1, threading.TIMEOUT_MAX)):
                     self.owner_waited_since = arrival
                     return True
         except BaseException:  # such as Ctrl-C
@@ -57,9 +57,6 @@ class FairLock:
             raise
         self._leave_queue(me, turn)
         return False
-
-    def _wait_for_turn(self, turn: threading.Lock, most_s: float | None) -> bool:
-        return turn.acquire(timeout=min(most_s or -1, threading.TIMEOUT_MAX))
 
     def _leave_queue(self, me: int, turn: threading.Lock) -> None:
         """Remove this thread from the wait queue; if it has just been granted the lock, release it."""

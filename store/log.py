@@ -22,7 +22,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from copy import copy
-from functools import reduce
+from functools import cached_property, partial, reduce
 from itertools import chain
 from typing import Final, Self
 
@@ -30,7 +30,6 @@ lazy from sqlalchemy import Connection
 
 from ganger.domain.errors import Expired
 from ganger.domain.events.hash_chain import GENESIS, chained_hash
-from ganger.store.appending_log import AppendingLog
 from ganger.store.beginnings import WRONG_START_HASH, LogStart, LogStartWithEvents
 from ganger.store.chain import CheckedEvent, LogHead, StoredEvent
 from ganger.store.errors import DamagedEvent, StoreRemoved
@@ -39,6 +38,8 @@ from ganger.store.read_memory import memory_of
 from ganger.store.seen_head import RewindDetector
 from ganger.store.skipped_damage import skip_or_raise
 lazy from ganger.store.damage_marks import DamageMark
+lazy from ganger.store.engine import Store
+lazy from ganger.store.stream_reader import StreamReader
 
 ATTEMPT: Final = "GroupAttempted"
 PLACEMENT: Final = "PodPlaced"
@@ -58,8 +59,8 @@ MAX_POSITION: Final = 2**63 - 1
 """A position that no log reaches, the largest that a database supports."""
 
 
-class EventLog(AppendingLog):
-    """The append-only event log of one stream, which need not exist yet. Thread-safe.
+class EventLog:
+    """Reads the append-only event log of one stream, which need not exist yet. Thread-safe.
 
     Every read checks the hashes of its events, and raises DamagedEvent when it reaches a damaged one.
 
@@ -69,6 +70,29 @@ class EventLog(AppendingLog):
 
     on_read: Callable[[StoredEvent], None] | None = None
     """Gets each event that is read, before the reader does. A scan does not call it."""
+
+    _is_followed = False
+
+    def __init__(self, store: Store, stream: str, *, is_followed: bool = False) -> None:
+        self.store = store
+        self._is_followed = is_followed
+        self._init_stream_state(stream)
+
+    def _init_stream_state(self, stream: str) -> None:
+        """A log in memory calls this in place of `__init__`, since it has no store."""
+        self.stream = stream
+        self.seen = RewindDetector(stream)
+
+    @cached_property
+    def _reader(self) -> StreamReader:
+        return self.store.stream_reader(self.stream)
+
+    @cached_property
+    def successor(self) -> Self:
+        """The log as it is after the store went back. All who shared this object share its successor."""
+        log = type(self)(self.store, self.stream, is_followed=True)
+        log.on_read = self.on_read
+        return log
 
     @contextmanager
     def consistent_view(self) -> Iterator[Self]:
@@ -345,6 +369,15 @@ class EventLog(AppendingLog):
     def _search_time(self, at: int) -> int:
         with self.store.read_transaction() as connection:
             return self._reader.position_at(connection, at)
+
+    def _check_not_rewound(self, connection: Connection, seen: LogHead, stored: LogHead) -> None:
+        """Raise StoreWentBack if the log is followed, ends with `stored`, and has lost the event `seen`."""
+        if not self._is_followed:
+            return
+        if stored == seen:  # nothing is missing now, but a loss that was noticed earlier is final
+            self.seen.raise_if_rewound()
+        else:
+            self.seen.check_not_rewound(seen, stored, partial(self._reader.hash_at, connection))
 
     @contextmanager
     def _translate_store_removal(self) -> Iterator[None]:

@@ -16,13 +16,13 @@ from ganger.api.kubernetes.media_types import (
 from ganger.api.kubernetes.reading import StateAndTime
 from ganger.api.kubernetes.resource import Resource
 from ganger.api.kubernetes.tables import TableFormat
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 
 class AnswerFormat:
     """Converts what one request reads. A watch has objects, not lists. Raises NotAcceptable, BadRequest."""
 
-    def __init__(self, request: Request, cluster: Cluster, resource: Resource, *, is_list: bool) -> None:
+    def __init__(self, request: Request, cluster: ClusterView, resource: Resource, *, is_list: bool) -> None:
         self.shape = negotiate_shape(request, LIST_SHAPES if is_list else OBJECT_SHAPES)
         self._tables = TableFormat(request, cluster, resource) if self.shape is Shape.TABLE else None
 

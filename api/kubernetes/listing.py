@@ -30,7 +30,7 @@ from ganger.interpreting.admission import label_selectors
 from ganger.interpreting.admission.label_selectors import LabelSelector, SelectorRequirement, matches_labels
 from ganger.store.log import PAGE
 from ganger.store.page_size import split_into_pages, take_page
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import (
     BuiltInObject,
     Visible,
@@ -194,7 +194,7 @@ class Lister:
     tests each value that the State has, and each value that an earlier list has read from the same manifest.
     """
 
-    def __init__(self, cluster: Cluster, selection: Selection, cache: ListCache) -> None:
+    def __init__(self, cluster: ClusterView, selection: Selection, cache: ListCache) -> None:
         self._cluster = cluster
         self._selection = selection
         self._remembered = cache.selected_values

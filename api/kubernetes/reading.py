@@ -30,7 +30,7 @@ from ganger.history.times.moments import Moment
 from ganger.history.times.present import present_time
 from ganger.interpreting.admission import faults
 from ganger.store.log import MAX_POSITION
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 _EXACT: Final = "Exact"
 
@@ -93,7 +93,7 @@ class OpenList(NamedTuple):
     view: StateAndTime
 
 
-def resolve_state_and_time(cluster: Cluster, query: GetQuery) -> StateAndTime:
+def resolve_state_and_time(cluster: ClusterView, query: GetQuery) -> StateAndTime:
     """Return the State and time that a GET selects. Raises BadRequest, or Expired for a future version."""
     exact = isinstance(query, ListQuery) and query.resource_version_match == "Exact"
     then = requested_moment(cluster, query.at, query.resource_version, exact=exact)
@@ -101,7 +101,7 @@ def resolve_state_and_time(cluster: Cluster, query: GetQuery) -> StateAndTime:
 
 
 def get_object(
-    cluster: Cluster, resource: Resource, namespace: str | None, name: str, view: StateAndTime
+    cluster: ClusterView, resource: Resource, namespace: str | None, name: str, view: StateAndTime
 ) -> dict[str, Any]:
     """Return an object's manifest, from the current or a past State. Raises NotFound."""
     kind, key = resource.kind, resource.kind.key_of(namespace, name)
@@ -152,7 +152,7 @@ def read_list_page(
 
 
 def paged_list_key(
-    cluster: Cluster, resource: Resource, namespace: str | None, query: Selectors, position: int, now: int
+    cluster: ClusterView, resource: Resource, namespace: str | None, query: Selectors, position: int, now: int
 ) -> Hashable:
     """Return what the pages of one list have in common. A token can come back with any path and selectors."""
     selectors = query.label_selector, query.field_selector
@@ -179,7 +179,7 @@ def page_to_list_body(page: ListPage, resource: Resource) -> dict[str, Any]:
 
 
 def requested_moment(
-    cluster: Cluster, at: str | None, version: str | None, *, exact: bool = False
+    cluster: ClusterView, at: str | None, version: str | None, *, exact: bool = False
 ) -> Moment | None:
     """Return the past moment that `at` or an exact resourceVersion selects; None for the present.
 

@@ -20,7 +20,7 @@ from ganger.history.times.present import present_time
 from ganger.tables.printer_columns import Header, build_table
 from ganger.tables.status_words import Shown, key_of
 from ganger.tables.table_facts import TableFacts, collect_computed_column_values, table_needs_cluster_state
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 _INCLUDED: Final = ("Metadata", "Object", "None")
 
@@ -28,7 +28,7 @@ _INCLUDED: Final = ("Metadata", "Object", "None")
 class TableFormat:
     """Makes the tables of one request, honouring `includeObject`. Raises BadRequest for an unknown value."""
 
-    def __init__(self, request: Request, cluster: Cluster, resource: Resource) -> None:
+    def __init__(self, request: Request, cluster: ClusterView, resource: Resource) -> None:
         self._cluster = cluster
         self._resource = resource
         self._include = request.query_params.get("includeObject") or "Metadata"
@@ -71,7 +71,7 @@ class TableFormat:
 
 
 def _state_values_for_columns(
-    cluster: Cluster, kind: Kind, objects: Sequence[Shown], view: StateAndTime
+    cluster: ClusterView, kind: Kind, objects: Sequence[Shown], view: StateAndTime
 ) -> TableFacts:
     now = present_time(cluster) if view.now is None else view.now
     if not table_needs_cluster_state(kind):

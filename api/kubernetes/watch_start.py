@@ -34,7 +34,7 @@ from ganger.api.replies import JSON
 from ganger.api.served_cluster import ServedCluster
 from ganger.api.url_parameters import check_not_future
 from ganger.domain.errors import Expired, GangerError
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 DEFAULT_TIMEOUT_S: Final = 3600.0
 """Seconds after which a watch ends without `timeoutSeconds`."""
@@ -97,7 +97,7 @@ def _sends_initial_events(query: ListQuery, position: int) -> bool:
     return query.send_initial_events
 
 
-def _start_position(cluster: Cluster, position: int) -> int:
+def _start_position(cluster: ClusterView, position: int) -> int:
     """Return the log position after which a watch begins (0: the newest). Raises Expired if pruned."""
     oldest = cluster.log.position_before_start()
     if 0 < position < oldest:

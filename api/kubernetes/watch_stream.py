@@ -24,7 +24,7 @@ from ganger.api.log_stream import RETRY_S, TRANSIENT_ERRORS, LogGrowthWaiter
 from ganger.domain.errors import Expired, GangerError
 from ganger.history.changes import ChangeReader, ObjectVersions
 from ganger.store.errors import StoreWentBack
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.error_status import status_body
 
 PAGE: Final = 500
@@ -60,7 +60,7 @@ class _Cursor:
 class WatchBroadcaster:
     """Reads a cluster's newest changes once and buffers them for all watches. For one event loop."""
 
-    def __init__(self, cluster: Cluster, tail: LogGrowthWaiter) -> None:
+    def __init__(self, cluster: ClusterView, tail: LogGrowthWaiter) -> None:
         self._cluster = cluster
         self._seen = cluster.log.seen
         self._tail = tail

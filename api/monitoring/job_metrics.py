@@ -31,7 +31,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.interpreting.gpus.cards import Gpus, to_card_count
 from ganger.report.projection import split_shared_claim_gpus
 from ganger.report.rows import GpuPeriod, JobRow
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 lazy from ganger.report.tracker import JobTracker
 lazy from ganger.why.waiting.by_cause import JobsByCause, JobWithCause
 lazy from ganger.why.waiting.next_run_rounds import NextRunRounds
@@ -76,7 +76,7 @@ class _WaitHistogram(NamedTuple):
 class GpuUsage:
     """Tracks a cluster's GPU totals and job waits. One thread may `update` it while others read."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: ClusterView) -> None:
         self.cluster = cluster
         self.gpus: _GpuTotals | None = None
         """None until the first update has ended, and after one that failed."""
@@ -179,7 +179,7 @@ class GpuMetrics(Collector):
 class _FollowedCluster:
     """A cluster with its jobs. `checked_at` is when the last full check of `by_cause` began (µs; 0: none)."""
 
-    cluster: Cluster
+    cluster: ClusterView
     by_cause: "JobsByCause"  # noqa: UP037 - or the class would load it
     next_runs: "NextRunRounds"  # noqa: UP037 - or the class would load it
     checked_at: int = 0
@@ -192,7 +192,7 @@ class JobMetrics:
     idles for `pause` times the CPU time that it used, so it takes at most a tenth of a core.
     """
 
-    def __init__(self, clusters: Sequence[Cluster] = ()) -> None:
+    def __init__(self, clusters: Sequence[ClusterView] = ()) -> None:
         self.patience_s = 3.0
         self.pause = 9
         self._usages = [GpuUsage(cluster) for cluster in clusters]
@@ -201,7 +201,7 @@ class JobMetrics:
         self._is_idle.set()
         self._not_before = 0.0
 
-    def add_cluster(self, cluster: Cluster) -> None:
+    def add_cluster(self, cluster: ClusterView) -> None:
         """Start collecting metrics for `cluster`. Job wait times are counted from now on."""
         self._usages.append(GpuUsage(cluster))
 
@@ -237,7 +237,7 @@ class JobMetrics:
             self._not_before = began_s + (1 + self.pause) * (time.thread_time() - began_cpu_s)
             self._is_idle.set()
 
-    def _update_job_causes(self, cluster: Cluster) -> None:
+    def _update_job_causes(self, cluster: ClusterView) -> None:
         name = cluster.log.stream
         try:
             if name not in self._followed and cluster.is_observed:

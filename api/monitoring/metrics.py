@@ -27,7 +27,7 @@ from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.state import State
 from ganger.store.background_verifier import BackgroundVerifier
 from ganger.store.errors import StoreError
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 disable_created_metrics()  # or each counter has a second series, with the time at which it was made
 
@@ -62,7 +62,7 @@ class Metrics:
         self.registry = CollectorRegistry()
         self.current = CollectorRegistry()
         """Metrics that must never be old. They are measured at each request, so they must not wait."""
-        self._clusters: list[Cluster] = []
+        self._clusters: list[ClusterView] = []
         self.jobs = JobMetrics()
         # It is collected first, since the counters count the attempts which it reads from the logs.
         self.registry.register(_QueueCollector(self._clusters, refresh=refresh))
@@ -96,7 +96,7 @@ class Metrics:
         self._newest = await asyncio.to_thread(generate_latest, self.registry)
         self._measured_at = asyncio.get_running_loop().time()
 
-    def add_cluster(self, cluster: Cluster) -> None:
+    def add_cluster(self, cluster: ClusterView) -> None:
         """Count the attempts and releases in `cluster` from now on."""
         name = cluster.log.stream
         released = self._released.labels(name)
@@ -117,7 +117,7 @@ class Metrics:
         self._clusters.append(cluster)
         self.jobs.add_cluster(cluster)
 
-    def make_attempt_time_observer(self, cluster: Cluster) -> Callable[[GroupAttempted, float], None]:
+    def make_attempt_time_observer(self, cluster: ClusterView) -> Callable[[GroupAttempted, float], None]:
         """A function that records how many seconds an attempt in `cluster` took."""
         name = cluster.log.stream
 
@@ -131,7 +131,7 @@ class Metrics:
 class _QueueCollector(Collector):
     """Metrics that are computed from the States of `clusters` at each request."""
 
-    def __init__(self, clusters: Sequence[Cluster], *, refresh: bool) -> None:
+    def __init__(self, clusters: Sequence[ClusterView], *, refresh: bool) -> None:
         self._clusters = clusters
         self._refresh = refresh
 
@@ -203,7 +203,7 @@ def _duration_histogram(name: str, of: str, registry: CollectorRegistry) -> Hist
 class PolicyMetrics(Collector):
     """Collects the policy's name and its node reservations, for clusters that ganger schedules."""
 
-    def __init__(self, clusters: Sequence[Cluster]) -> None:
+    def __init__(self, clusters: Sequence[ClusterView]) -> None:
         self._clusters = clusters
 
     def collect(self) -> Iterator[Metric]:

@@ -13,7 +13,7 @@ from ganger.api.served_cluster import get_existing_cluster
 from ganger.history.selection import parse_time_field
 from ganger.history.times.moments import is_relative_time
 from ganger.history.times.written_times import is_age_or_written_time, is_now
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 TIME_PARAMETERS: Final = ("at", "since", "from", "until", "to")
 _ENDS: Final = ("at", "until", "to")
@@ -39,7 +39,7 @@ async def redirect_to_exact_times(request: Request) -> Response | None:
     return RedirectResponse(link_to_requested_page(request, query))
 
 
-def exact_time(cluster: Cluster, field: str, typed: str) -> str:
+def exact_time(cluster: ClusterView, field: str, typed: str) -> str:
     """Return a position or an RFC 3339 time; empty for `now` as an end. Raises BadRequest."""
     text = typed.strip()
     if not text or (field in _ENDS and is_now(text)):

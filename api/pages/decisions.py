@@ -41,7 +41,7 @@ from ganger.interpreting.describing.event_summaries import OUTCOME_LABELS, count
 from ganger.interpreting.describing.rejection_reasons import findings_reasons
 from ganger.store.chain import StoredEvent
 from ganger.store.skipped_damage import left_out_if_unreadable
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 ROWS_PER_PAGE: Final = 25
 
@@ -120,7 +120,7 @@ def decisions(request: Request, served: ExistingCluster, query: Annotated[_Query
     return stream_page_parts(answer, partial(page.render_slow_part, "causes.html", count_causes))
 
 
-def _first_counted_event(cluster: Cluster, wanted: RejectionFilter, position: int) -> StoredEvent | None:
+def _first_counted_event(cluster: ClusterView, wanted: RejectionFilter, position: int) -> StoredEvent | None:
     """Return the event from which the bars count in a long log; None if they count the whole period."""
     if wanted.since or wanted.object:
         return None
@@ -149,7 +149,7 @@ def _wait_row(wait: FoldedWait) -> _Row:
     )
 
 
-def _other_rows(cluster: Cluster, wanted: RejectionFilter, *, after: int, before: int) -> Iterator[_Row]:
+def _other_rows(cluster: ClusterView, wanted: RejectionFilter, *, after: int, before: int) -> Iterator[_Row]:
     """Yield the successful attempts and the advice between two positions, newest first."""
     for stored in select_decisions(cluster, wanted, after=after, before=before):
         decision = decode_attempt_or_advice(stored)
@@ -172,7 +172,7 @@ def _advice_row(stored: StoredEvent, advice: Advised) -> _Row:
     return row
 
 
-def _success_row(cluster: Cluster, stored: StoredEvent, attempt: GroupAttempted) -> _Row:
+def _success_row(cluster: ClusterView, stored: StoredEvent, attempt: GroupAttempted) -> _Row:
     findings = attempt if attempt.same_as is None else require_attempt_payload(cluster.event(attempt.same_as))
     return _Row(
         position=stored.position,
@@ -184,7 +184,7 @@ def _success_row(cluster: Cluster, stored: StoredEvent, attempt: GroupAttempted)
     )
 
 
-def _small_events(cluster: Cluster, rows: list[_Row]) -> dict[int, object]:
+def _small_events(cluster: ClusterView, rows: list[_Row]) -> dict[int, object]:
     """Return the rows' events by position. They are decoded, so that the filter for tenants sees fields."""
     events = cluster.log.events_at_positions([row.position for row in rows])
     return {

@@ -28,7 +28,7 @@ from ganger.questions.errors import WrongUse
 from ganger.questions.named_objects import Purpose
 from ganger.questions.targets import NameQuery
 from ganger.store.catalog import stream_names, stream_summaries
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 MAX_RESULTS: Final = 50
 
@@ -105,7 +105,7 @@ def find(request: Request, served: ExistingCluster, text: SearchText = "", at: A
     )
 
 
-def _resolve_whole_name(request: Request, cluster: Cluster, state: State, text: str) -> Ref | None:
+def _resolve_whole_name(request: Request, cluster: ClusterView, state: State, text: str) -> Ref | None:
     """Return what the command would take for a whole name; None if the page must list what it may mean."""
     resolver = make_name_resolver(request, cluster, Purpose.HISTORY, lambda: state)
     try:
@@ -115,7 +115,7 @@ def _resolve_whole_name(request: Request, cluster: Cluster, state: State, text: 
     return resolved.ref if resolved.has_whole_name(text.rpartition("/")[2]) else None
 
 
-def _find_creation_within_minute(cluster: Cluster, subject: str, now: int) -> int | None:
+def _find_creation_within_minute(cluster: ClusterView, subject: str, now: int) -> int | None:
     """Return the log position of the object's creation, if that is within a minute after `now`; else None.
 
     Pages show times without seconds, so a copied time can be up to a minute too early.
@@ -128,7 +128,7 @@ def _is_moment(text: str) -> bool:
     return is_age_or_written_time(text) or not is_relative_time(text)
 
 
-def _split_name_and_moment(cluster: Cluster, words: list[str]) -> tuple[str, str | None]:
+def _split_name_and_moment(cluster: ClusterView, words: list[str]) -> tuple[str, str | None]:
     """Split search words into an object name (may be empty) and an `exact_time` (may be None).
 
     `job llama` becomes `job/llama`. A lone word such as `42` or `monday`, or an age without a minus such as

@@ -54,7 +54,7 @@ from ganger.interpreting.workloads.read_scope import scope_of, summarize_missing
 from ganger.quota.tree import has_queues
 from ganger.store.skipped_damage import skipping_damage
 from ganger.why.case.case import SCHEDULED_KINDS
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.error_status import http_status_code
 
 At = Annotated[
@@ -129,7 +129,9 @@ class MarkedChange(NamedTuple):
 class PageFrame:
     """Renders one page with the header that all pages share: the cluster and the moment shown."""
 
-    def __init__(self, request: Request, cluster: Cluster, at: str | None, state: State, now: int) -> None:
+    def __init__(
+        self, request: Request, cluster: ClusterView, at: str | None, state: State, now: int
+    ) -> None:
         self._request = request
         self._cluster = cluster
         self._shown_damage: set[str] = set()

@@ -14,7 +14,7 @@ from ganger.interpreting.workloads.lives.ending import LifeState
 from ganger.interpreting.workloads.read_kinds.gang_queues import VOLCANO_POD_GROUP
 from ganger.interpreting.workloads.read_kinds.objects import find_manifest
 from ganger.why.doors.pages import condition_of, has_finished, worker_cluster, workload_of_group
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 
 class GangState(enum.StrEnum):
@@ -34,7 +34,7 @@ class GangState(enum.StrEnum):
 class GangStates:
     """Describes many groups, and counts the Pods only once. Use it before the State changes."""
 
-    def __init__(self, cluster: Cluster, state: State, now: int) -> None:
+    def __init__(self, cluster: ClusterView, state: State, now: int) -> None:
         self._cluster = cluster
         self._state = state
         self._question = Question(state, now, None, None)

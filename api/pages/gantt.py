@@ -34,7 +34,7 @@ from ganger.report.projection import ProjectionStopped, build_projection
 from ganger.report.rows import JobRow
 from ganger.text.ages import format_seconds
 from ganger.why.answer.explanation import Explanation
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 ROWS: Final = 12
 """Jobs that are drawn at first. The others are folded."""
@@ -48,12 +48,14 @@ _DAYS: Final = 30
 """The first page looks at so much of the end of a log."""
 
 
-async def render_gantt_part(cluster: Cluster, page: PageFrame, answer: Explanation) -> str:
+async def render_gantt_part(cluster: ClusterView, page: PageFrame, answer: Explanation) -> str:
     """Render the chart of the jobs that used the nodes during the object's current or last wait."""
     return await page.render_slow_part("gantt.html", lambda: _gantt_template_values(cluster, page, answer))
 
 
-def _gantt_template_values(cluster: Cluster, page: PageFrame, answer: Explanation) -> Mapping[str, object]:
+def _gantt_template_values(
+    cluster: ClusterView, page: PageFrame, answer: Explanation
+) -> Mapping[str, object]:
     target = answer.object
     about = kind_named(target.kind), target.subject.partition("/")[2]
     if answer.entity is not None:
@@ -120,7 +122,7 @@ def _usage_bar_row(page: PageFrame, usage: NodesHeld, namespace: str | None) -> 
 
 
 def longest_waits_template_values(
-    cluster: Cluster, kept: PageCache, page: PageFrame, is_shown: Callable[[str], bool]
+    cluster: ClusterView, kept: PageCache, page: PageFrame, is_shown: Callable[[str], bool]
 ) -> dict[str, object]:
     """Return the template values for the chart of the longest job waits. Views of the past get none."""
     head, begin = cluster.log.head(), window_from_log_start_to_now(cluster).begin

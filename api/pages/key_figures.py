@@ -24,7 +24,7 @@ from ganger.why.answer.explanation import Explanation
 from ganger.why.answer.wait_lines import count_attempts_of_wait
 from ganger.why.case.case import Case
 from ganger.why.case.job_gpus import gpu_counter_for, total_gpus_of_pods
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 
 class KeyFigure(NamedTuple):
@@ -94,7 +94,7 @@ def _figures_of_wait_for_nodes(answer: Explanation) -> Iterator[KeyFigure]:
         yield KeyFigure(jobs, "came later but started first")
 
 
-def cluster_usage_figures(cluster: Cluster, state: State) -> list[KeyFigure]:
+def cluster_usage_figures(cluster: ClusterView, state: State) -> list[KeyFigure]:
     """Return the use of GPU cards, or else of the scarcest resource; nothing if Nodes or Pods are unknown."""
     if not state.node_records or lacks_other_namespaces(state, for_certain=True):
         return []

@@ -14,7 +14,7 @@ from ganger.domain.queue.queue import Lane
 from ganger.domain.state.state import State
 from ganger.explaining.question import members_awaiting_binding
 from ganger.interpreting.describing.queue_listing import BINDING, shown_lane_of
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import object_in
 
 LISTED_KINDS = (POD_GROUP, COMPOSITE_POD_GROUP, POD, NODE)
@@ -71,7 +71,7 @@ def list_pods(state: State, now: int, *, after: str, limit: int, sees: Callable[
 
 
 def list_gangs(
-    cluster: Cluster,
+    cluster: ClusterView,
     state: State,
     kind: Kind,
     now: int,

@@ -7,7 +7,7 @@ from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.state import State
 from ganger.domain.state.wanted_pods import SUMMARY
 from ganger.history.group_origins import GroupOrigins
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 _TRIMMED: Final = "only the fields that the log keeps"
 _STAND_IN: Final = "created by ganger to represent this gang"
@@ -21,7 +21,7 @@ class ShownManifest(NamedTuple):
     remark: str
 
 
-def find_manifest(cluster: Cluster, state: State, now: int, ref: Ref) -> ShownManifest | None:
+def find_manifest(cluster: ClusterView, state: State, now: int, ref: Ref) -> ShownManifest | None:
     """Return an object as `ganger get` prints it, or as it was recorded; None if it does not exist."""
     kind = find_kind(ref.kind)
     stored = None if kind is None else cluster.get_object(kind, ref.key, state, now)

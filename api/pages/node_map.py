@@ -16,7 +16,7 @@ from ganger.interpreting.describing.figures.references import LogMoment, ObjectR
 from ganger.why.answer.explanation import Explanation
 from ganger.why.case.case import Case
 from ganger.why.doors.pages import plan_job_with_all_pods
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 FEW_NODES: Final = 16
 """Up to so many nodes are drawn large, with their names and the jobs that use them."""
@@ -48,7 +48,7 @@ class _PlannedPods(NamedTuple):
 
 
 async def render_map_part(
-    cluster: Cluster, page: PageFrame, explanation: Explanation, job: Ref | None = None
+    cluster: ClusterView, page: PageFrame, explanation: Explanation, job: Ref | None = None
 ) -> str:
     """Render the map of how a gang or Pod fits each node; empty if none of its Pods waits or runs.
 

@@ -25,7 +25,7 @@ from ganger.interpreting.admission.label_selectors import matches_labels, parse_
 from ganger.interpreting.gpus.cards import Gpus, filter_gpu_resources, to_card_count
 from ganger.interpreting.workloads.read_scope import lacks_other_namespaces
 from ganger.tables.node_use import STATES, NodeUse, gpu_use_of_nodes
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 NODES_PER_PAGE: Final = 100
 
@@ -76,7 +76,7 @@ class _Row(NamedTuple):
     others: str
 
 
-def nodes_page(request: Request, cluster: Cluster, query: NodesQuery) -> Response:
+def nodes_page(request: Request, cluster: ClusterView, query: NodesQuery) -> Response:
     """Render the page that lists the nodes. Raises BadRequest.
 
     Each state and GPU model filter shows how many nodes would remain if it were selected.

@@ -6,7 +6,7 @@ from typing import Final
 
 from ganger.report.projection import build_projection
 from ganger.report.rows import Projection
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 _MAX_CACHED_JOBS: Final = 50_000
 """A projection with more jobs takes too much memory to cache."""
@@ -21,7 +21,7 @@ def make_timeout_check(seconds: float | None) -> Callable[[], bool]:
 class PageCache:
     """Caches the slow parts of one cluster's pages. `patience_s` is the time limit for computing one."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: ClusterView) -> None:
         self._cluster = cluster
         self.patience_s = 15.0
         self._projection: tuple[int, Projection] | None = None

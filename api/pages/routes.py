@@ -84,7 +84,7 @@ from ganger.why.answer.headline import needs_remedies
 from ganger.why.case.case import SCHEDULED_KINDS
 from ganger.why.help_cache import HelpQuestion, server_search_budget
 from ganger.why.question import why, why_job
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 ROWS_PER_PAGE: Final = 200
 """Most rows of a list, or entries of a history, on one page."""
@@ -381,7 +381,7 @@ def _render_history_page(
 
 
 def _history_values(
-    request: Request, cluster: Cluster, kind: Kind, key: str, *, after: int, until: int
+    request: Request, cluster: ClusterView, kind: Kind, key: str, *, after: int, until: int
 ) -> dict[str, Any]:
     """Return the values of `history.html`. Raises NotFound if the log never had the object."""
     ref = Ref.parse(f"{kind.name}/{key}")
@@ -406,7 +406,7 @@ def _group_by_type_and_time(history: Iterable[HistoryEntry]) -> list[list[Histor
 
 
 def _job_size_and_headline_figures(
-    cluster: Cluster, answer: Explanation, progress: PodSetProgress | None, position: int
+    cluster: ClusterView, answer: Explanation, progress: PodSetProgress | None, position: int
 ) -> dict[str, object]:
     phases = None if progress is None else progress.phases
     if progress is None and answer.waiting_for_nodes_since is None:

@@ -36,7 +36,7 @@ from ganger.history.timeline import (
 from ganger.history.times.decisions import start_of_decision
 from ganger.report.finished_jobs import JobSums
 from ganger.report.projection import ProjectionStopped
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 _NO_WINDOW: dict[str, str | None] = dict.fromkeys(("since", "until", "from", "to"))
 
@@ -133,7 +133,7 @@ def _backlog_chart_values_of_dump(
 
 
 def _parse_time_window(
-    cluster: Cluster, query: Mapping[str, str], whole: TimeWindow, possible: TimeWindow
+    cluster: ClusterView, query: Mapping[str, str], whole: TimeWindow, possible: TimeWindow
 ) -> TimeWindow | None:
     """Parse the chart's time range from the URL; None if it has none. Raises BadRequest or Expired."""
     since = pick_aliased_parameter("since", query.get("since"), "from", query.get("from"))

@@ -14,7 +14,7 @@ from ganger.audit.story.story import build_story_page
 from ganger.domain.kube.phrase import Ref
 from ganger.history.excerpt import Excerpt, ExcerptBound
 from ganger.why.answer.shown_changes import ChangeLine
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 ITEMS_PER_PAGE: Final = 100
 RIVALS_PER_PAGE: Final = 20
@@ -22,7 +22,7 @@ RIVALS_PER_PAGE: Final = 20
 
 
 async def render_story_part(
-    request: Request, cluster: Cluster, page: PageFrame, job: Ref, after: int, after_rivals: int
+    request: Request, cluster: ClusterView, page: PageFrame, job: Ref, after: int, after_rivals: int
 ) -> str:
     """Render the job's history and the list of the jobs that delayed it.
 

@@ -15,7 +15,7 @@ from ganger.history.group_origins import GroupOrigins
 from ganger.history.lookup.named_jobs import JobFinder
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.timeline import resolve_logged_kind_and_key
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 _USUAL_DELAY_US = 60 * SECOND
 """An object that the log has within this time is there from its creation."""
@@ -36,7 +36,7 @@ class TooEarly(NotFound):
         self.first = first
 
 
-def check_not_too_early(request: Request, cluster: Cluster, at: str) -> None:
+def check_not_too_early(request: Request, cluster: ClusterView, at: str) -> None:
     """Raise TooEarly if the exact moment `at` precedes the object of the request's path. It can block."""
     try:
         ref = _object_of_path(cluster, **request.path_params)
@@ -56,7 +56,7 @@ def check_not_too_early(request: Request, cluster: Cluster, at: str) -> None:
         raise TooEarly(FirstMoment(title, rfc3339(created), format_url_time(logged), is_late))
 
 
-def _object_of_path(cluster: Cluster, kind: str, name: str, namespace: str = "") -> Ref:
+def _object_of_path(cluster: ClusterView, kind: str, name: str, namespace: str = "") -> Ref:
     """Return the object or job that a path means at the end of the log. Raises NotFound."""
     if known := find_recorded_kind(kind) or find_kind(kind):
         logged, key = resolve_logged_kind_and_key(cluster, known, known.key_of(namespace, name))

@@ -28,7 +28,7 @@ from ganger.interpreting.describing.event_summaries import OUTCOME_LABELS
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT, EventLog
 from ganger.store.page_size import size_of_event, take_page
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=LogScanRoute)
 
@@ -107,7 +107,7 @@ def attempt(served: ExistingCluster, position: Position) -> Response:
     return raw_json_reply(body)
 
 
-def _matching_attempts(request: Request, cluster: Cluster, query: AttemptQuery) -> Iterator[StoredEvent]:
+def _matching_attempts(request: Request, cluster: ClusterView, query: AttemptQuery) -> Iterator[StoredEvent]:
     """Yield the attempts that match the query and that the user may see, newest first."""
     entity = None if query.entity is None else parse_subject(request, query.entity)
     wanted = query.to_selection(request, cluster)

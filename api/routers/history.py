@@ -45,7 +45,7 @@ from ganger.questions.history_question import (
 from ganger.questions.named_objects import Purpose
 from ganger.store.chain import StoredEvent
 from ganger.store.skipped_damage import skipping_damage
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 
 class StoryRoute(LimitedRoute):
@@ -77,7 +77,7 @@ class HistoryQuery(BaseModel):
         "each event; if left out: the stored events",
     )
 
-    def to_question(self, cluster: Cluster) -> HistoryQuestion:
+    def to_question(self, cluster: ClusterView) -> HistoryQuestion:
         """Return the question that the parameters ask. Raises BadRequest or Expired."""
         check_not_future(cluster, self.after, "after")
         check_event_types(self.type)
@@ -140,7 +140,7 @@ def history_cluster_wide(
     return _history_response(request, served.cluster, ref, query, known)
 
 
-def find_subject(cluster: Cluster, kind: str, namespace: str, name: str) -> Ref:
+def find_subject(cluster: ClusterView, kind: str, namespace: str, name: str) -> Ref:
     """Return the object or the job that a path with a namespace names. Raises NotFound."""
     if find_kind(kind) is None and find_recorded_kind(kind) is None:
         return find_job(cluster, kind, namespace, name)  # a job can be of any kind, also of an unknown one
@@ -148,7 +148,7 @@ def find_subject(cluster: Cluster, kind: str, namespace: str, name: str) -> Ref:
     return Ref(parse_history_kind(kind, namespaced=True).name, namespace, name)
 
 
-def find_job(cluster: Cluster, kind: str, namespace: str, name: str) -> Ref:
+def find_job(cluster: ClusterView, kind: str, namespace: str, name: str) -> Ref:
     """Return the job of that kind and name, also if only its Pods are left. Raises NotFound."""
     cluster.refresh_if_empty()
     with state_as_of(cluster, None) as (state, _):
@@ -161,7 +161,7 @@ def find_job(cluster: Cluster, kind: str, namespace: str, name: str) -> Ref:
 
 
 def _history_response(
-    request: Request, cluster: Cluster, ref: Ref, query: HistoryQuery, if_none_match: str | None
+    request: Request, cluster: ClusterView, ref: Ref, query: HistoryQuery, if_none_match: str | None
 ) -> Response:
     question = query.to_question(cluster)
     # A middleware hides other tenants' objects in stored events. Sentences must be built without their names.

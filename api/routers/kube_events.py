@@ -42,7 +42,7 @@ from ganger.history.times.moments import Moment
 from ganger.history.times.present import present_time
 from ganger.interpreting.admission.label_selectors import matches_labels
 from ganger.interpreting.describing.kube_events import KubeEvent
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 _ERROR_CODES = (400, 404, 405, 406, 410, 422, 429)
 
@@ -102,7 +102,7 @@ def _validate_list_query(query: ListQuery) -> None:
     validate_list_options(query)
 
 
-def moment_from_query(cluster: Cluster, query: GetQuery) -> Moment:
+def moment_from_query(cluster: ClusterView, query: GetQuery) -> Moment:
     """Return the point in the log up to which to read Events. Raises Expired (future) or BadRequest."""
     if isinstance(query, ListQuery) and query.resume:
         resume = decode_continue_token(query.resume)
@@ -114,7 +114,7 @@ def moment_from_query(cluster: Cluster, query: GetQuery) -> Moment:
 
 
 def _get_event(
-    cluster: Cluster, resource: Resource, namespace: str, name: str, then: Moment
+    cluster: ClusterView, resource: Resource, namespace: str, name: str, then: Moment
 ) -> dict[str, Any]:
     """Return a Kubernetes Event by name as of the given moment, with no age limit. Raises NotFound."""
     for event in events_about_pod(cluster, f"{namespace}/{name.rpartition('.')[0]}", until=then.position):
@@ -149,7 +149,7 @@ def _list_events(
 
 
 def _selected_events(
-    cluster: Cluster, resource: Resource, namespace: str | None, query: ListQuery, then: Moment
+    cluster: ClusterView, resource: Resource, namespace: str | None, query: ListQuery, then: Moment
 ) -> list[KubeEvent]:
     labels = parse_label_selector(query.label_selector)
     fields = parse_field_selector(query.field_selector, resource.kind.qualified_name)
@@ -164,7 +164,7 @@ def _selected_events(
 
 
 def _candidate_events(
-    cluster: Cluster, resource: Resource, namespace: str | None, fields: FieldSelector, then: Moment
+    cluster: ClusterView, resource: Resource, namespace: str | None, fields: FieldSelector, then: Moment
 ) -> list[KubeEvent]:
     """Return all Events of the Pod that the field selector names, else the recent ones."""
     about = "regarding" if resource is GROUP_EVENTS else "involvedObject"

@@ -33,7 +33,7 @@ from ganger.history.cursors import position_of_cursor
 from ganger.history.log_pages import LogPage
 from ganger.history.selection import object_event_positions, parse_period
 from ganger.history.times.moments import is_relative_time
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 PAGE_SIZE: Final = 100
 
@@ -127,7 +127,9 @@ def log(
     return reply
 
 
-def _start_position(cluster: Cluster, query: LogQuery, period_after: int, last_event_id: str | None) -> int:
+def _start_position(
+    cluster: ClusterView, query: LogQuery, period_after: int, last_event_id: str | None
+) -> int:
     """Return the position after which the answer begins. Raises BadRequest, or Expired if the log lacks it.
 
     An age in `since` counts from the first connection. If it moved with the clock, it would skip events.
@@ -141,7 +143,7 @@ def _start_position(cluster: Cluster, query: LogQuery, period_after: int, last_e
     return start if last_event_id and has_age else max(start, period_after)
 
 
-def _position_of_id(cluster: Cluster, last_event_id: str) -> int:
+def _position_of_id(cluster: ClusterView, last_event_id: str) -> int:
     """Return the position in a `Last-Event-ID`, which is a cursor or a bare position."""
     if not _POSITION.fullmatch(last_event_id):
         return position_of_cursor(cluster.log, last_event_id, "Last-Event-ID")

@@ -38,7 +38,7 @@ from ganger.history.cursors import require_unpruned
 from ganger.history.selection import EventSelection, parse_period, parse_time_field
 from ganger.history.times.moments import MOMENT_FORMS, Moment, is_relative_time
 from ganger.worker.clocks import SystemClock
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 _PAGE_SIZE: Final = 100
 
@@ -81,7 +81,7 @@ class PeriodQuery(BaseModel):
             may_ask_why=make_why_predicate(request),
         )
 
-    def start(self, cluster: Cluster) -> Moment:
+    def start(self, cluster: ClusterView) -> Moment:
         """Return the place after which the answer begins. Raises BadRequest or Expired."""
         if not self.cursor:
             check_not_future(cluster, self.after, "after")
@@ -135,7 +135,7 @@ def read_periods(
     return list_periods(shared, wanted, after, limit, may_be_behind=may_be_behind, give_way=give_way)
 
 
-def _query_of_stream(cluster: Cluster, query: PeriodQuery, last_event_id: str | None) -> PeriodQuery:
+def _query_of_stream(cluster: ClusterView, query: PeriodQuery, last_event_id: str | None) -> PeriodQuery:
     """Return the query for a stream's first page. Raises BadRequest or Expired for a wrong start.
 
     An age in `since` counts from the first connection. If it moved with the clock, it would skip items.
@@ -161,7 +161,7 @@ def _read_page_of_stream(
     return _read_page(request, served, query)
 
 
-def _seconds_until_final(cluster: Cluster, query: PeriodQuery) -> float:
+def _seconds_until_final(cluster: ClusterView, query: PeriodQuery) -> float:
     """Return how long it takes until the logged events of the period are final, if time passes by itself."""
     if not isinstance(cluster.clock, SystemClock):
         return 0

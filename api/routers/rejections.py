@@ -46,7 +46,7 @@ from ganger.history.cursors import make_cursor, position_of_cursor
 from ganger.history.selection import can_be_scheduled, parse_period
 from ganger.questions.named_objects import Purpose
 from ganger.store.skipped_damage import skipping_damage
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 _PAGE_SIZE: Final = 100
 
@@ -90,7 +90,7 @@ class FilterQuery(ObjectFilterQuery, SelectionQuery):
 
     namespace: str | None = Field(None, description="only this namespace")
 
-    def to_filter(self, request: Request, cluster: Cluster) -> RejectionFilter:
+    def to_filter(self, request: Request, cluster: ClusterView) -> RejectionFilter:
         """Return the filter for the request's user. Raises BadRequest, Forbidden or NotFound."""
         access = user_access_of(request)
         return dataclasses.replace(

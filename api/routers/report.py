@@ -19,7 +19,7 @@ from ganger.report.projection import build_projection
 from ganger.report.report import build_report
 from ganger.report.totals import ALL_GROUPINGS, GroupBy, Report, check_grouping
 from ganger.store.skipped_damage import skipping_damage
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 PARTIAL_REPORT_NOTE: Final = "The report has only the namespaces in which you may list Pods."
 
@@ -47,7 +47,7 @@ def report(
 
 def visible_report(
     request: Request,
-    cluster: Cluster,
+    cluster: ClusterView,
     since: str | None,
     until: str | None,
     by: GroupBy,

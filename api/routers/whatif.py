@@ -26,6 +26,7 @@ from ganger.whatif.unknown_kinds import results_for_unknown_job_kinds
 from ganger.whatif.whatif import DEADLINE_S, strip_version_fields, whatif
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"])
 
@@ -108,7 +109,7 @@ def _require_right_to_save_fork(request: Request, name: str) -> None:
     user_access_of(request).require_rights(PathRight("post", f"/clusters/{name}"))
 
 
-def _run_whatif(cluster: Cluster, question: WhatIfRequest, request: Request) -> Any:
+def _run_whatif(cluster: ClusterView, question: WhatIfRequest, request: Request) -> Any:
     if question.save is not None:
         _require_right_to_save_fork(request, question.save)
 

@@ -37,7 +37,7 @@ from ganger.why.help_cache import HelpCache, HelpQuestion, server_search_budget
 from ganger.why.question import why, why_job
 from ganger.why.waiting.overview import unstarted_jobs_overview
 from ganger.why.waiting.overview_items import UnstartedJobs
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=LimitedRoute)
 
@@ -229,7 +229,7 @@ router.add_api_route(
 )
 
 
-def _moment_of_question(cluster: Cluster, at: str | None) -> Moment:
+def _moment_of_question(cluster: ClusterView, at: str | None) -> Moment:
     if at is not None:
         return parse_moment(cluster, at)
     with state_as_of(cluster, None) as (state, now):
@@ -238,7 +238,7 @@ def _moment_of_question(cluster: Cluster, at: str | None) -> Moment:
 
 def visible_unstarted_jobs(
     request: Request,
-    cluster: Cluster,
+    cluster: ClusterView,
     at: Moment | None,
     namespace: str | None,
     on_started: Callable[[Case], None] = lambda _: None,

@@ -22,7 +22,7 @@ from ganger.questions.named_objects import (
     find_stored_kind,
     is_well_known_kind,
 )
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 
 class TenantNameResolver(NameResolver):
@@ -30,7 +30,7 @@ class TenantNameResolver(NameResolver):
 
     def __init__(
         self,
-        cluster: Cluster,
+        cluster: ClusterView,
         purpose: Purpose,
         load_state: Callable[[], State],
         access: UserAccess,

@@ -30,7 +30,7 @@ from ganger.domain.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.store.chain import CheckedEvent, StoredEvent
 from ganger.store.errors import DamagedEvent
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.listed_cluster import ListedCluster
 from ganger.worker.object_views import records_of
 
@@ -41,7 +41,8 @@ class ReadNames(NameIndex):
     No lock is held while the store is read, so the request of one user never waits for that of another.
     """
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: ClusterView, writing: ClusterView) -> None:
+        """`writing` is the same cluster as its writers have it, whose answers can contain names, too."""
         super().__init__()
         self._cluster = cluster
         self._begins_after = cluster.log.position_before_start()
@@ -51,11 +52,12 @@ class ReadNames(NameIndex):
         self._unread_manifests: defaultdict[str, set[int]] = defaultdict(set)
         """The positions of the manifests of loaded States, by namespace."""
         self._forgetting = threading.Lock()
-        with cluster.lock:
-            cluster.log.on_read = self._index_event
-            cluster.on_state_loaded = self._index_state
-            if not cluster.log.store.read_only:
-                cluster.listen(self._index_decoded)
+        with writing.lock, cluster.lock:
+            cluster.log.on_read = writing.log.on_read = self._index_event
+            cluster.on_state_loaded = writing.on_state_loaded = self._index_state
+            writing.listen(self._index_decoded)
+            if writing.position:
+                self._index_state(writing.state)
             if isinstance(cluster, ListedCluster):  # it has all events in memory
                 self._index_decoded(cluster.state, list(cluster.read_events(0)))
             self._index_state(cluster.state)

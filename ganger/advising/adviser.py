@@ -20,7 +20,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.advice import advice_on_entity
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 INCOMPLETE_AFTER_US: Final = 5 * SECOND
 """Each gang is incomplete while its Pods are created. It gets advice once it has not changed for so long."""
@@ -35,7 +35,7 @@ MAX_BACKLOG: Final = 20_000
 class Adviser:
     """Computes what ganger would have decided for new events of a recorded cluster. For one thread."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: ClusterView) -> None:
         self._cluster = cluster
         self._log = cluster.log
         self._scheduler: ShadowScheduler | None = None

@@ -8,7 +8,7 @@ from ganger.domain.events import ALL_ADVICE, Advised
 from ganger.domain.events.upcasters import EVENT_READER
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 ADVISED = Advised.__name__
 
@@ -20,14 +20,16 @@ def decode_advice(stored: StoredEvent) -> Advised:
     return advice
 
 
-def last_advice(cluster: Cluster, entity: str, *, after: int = 0, until: int | None = None) -> Advised | None:
+def last_advice(
+    cluster: ClusterView, entity: str, *, after: int = 0, until: int | None = None
+) -> Advised | None:
     """The newest advice for `entity` between two positions."""
     events = cluster.log.history(entity, after=after, until=until, newest_first=True)
     return next((decode_advice(stored) for stored in events if stored.type == ADVISED), None)
 
 
 def newest_decisions(
-    cluster: Cluster, *, after: int = 0, until: int | None, limit: int | None = None
+    cluster: ClusterView, *, after: int = 0, until: int | None, limit: int | None = None
 ) -> Iterator[StoredEvent]:
     """Yield ganger's scheduling attempts, plus its advice in an observed cluster, newest first."""
     attempts = cluster.log.events_of_type(ATTEMPT, after=after, until=until, limit=limit, newest_first=True)

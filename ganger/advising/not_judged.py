@@ -15,7 +15,7 @@ from ganger.domain.state.state import State
 from ganger.interpreting.describing.figures.causes import CauseKind
 from ganger.interpreting.workloads.read_kinds.published_policy import published_policy
 from ganger.interpreting.workloads.read_scope import lacks_other_namespaces
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 lazy from ganger.interpreting.workloads.gang_systems.adapter import GangSystemAdapter
 lazy from ganger.interpreting.workloads.gang_systems.registry import adapter_for_scheduler
 lazy from ganger.interpreting.workloads.gang_systems.volcano import MINIMUM_OF_TASKS
@@ -40,7 +40,7 @@ _IN_SENTENCES: Final = {
 
 
 def unmodelled_factors(
-    cluster: Cluster,
+    cluster: ClusterView,
     state: State,
     pods: Sequence[Pod],
     group: Group | None,

@@ -13,7 +13,7 @@ from ganger.domain.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
 from ganger.interpreting.workloads.trimming.verdicts import ADMITTED, EVENT
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 lazy from ganger.interpreting.workloads.gang_systems.adapter import GangSystemAdapter
 lazy from ganger.interpreting.workloads.gang_systems.labelled import PodLabelGangAdapter
 lazy from ganger.interpreting.workloads.gang_systems.registry import adapter_for_system, is_vague_message
@@ -51,7 +51,9 @@ def is_vague_verdict(words: VerdictObserved) -> bool:
     return not words.message or is_vague_message(words.message)
 
 
-def find_scheduler_refusal(cluster: Cluster, state: State, record: Pod | Group) -> SchedulerRefusal | None:
+def find_scheduler_refusal(
+    cluster: ClusterView, state: State, record: Pod | Group
+) -> SchedulerRefusal | None:
     """Return the scheduler's current refusal of a Pod or group, or of its group or members; else None."""
     refusals = list(_current_refusals(cluster, state, record))
     if not refusals:
@@ -69,7 +71,7 @@ def find_scheduler_refusal(cluster: Cluster, state: State, record: Pod | Group) 
     )
 
 
-def refusal_messages(cluster: Cluster, state: State, record: Pod | Group) -> list[str]:
+def refusal_messages(cluster: ClusterView, state: State, record: Pod | Group) -> list[str]:
     """Return the scheduler's current messages on why a Pod or group does not start.
 
     A Pod without messages of its own gets those of its group. A group also gets those of its members.
@@ -80,13 +82,13 @@ def refusal_messages(cluster: Cluster, state: State, record: Pod | Group) -> lis
     return [words.message for words in about]
 
 
-def last_admission_verdict(cluster: Cluster, state: State, group: Group) -> VerdictObserved | None:
+def last_admission_verdict(cluster: ClusterView, state: State, group: Group) -> VerdictObserved | None:
     """Return the latest admission verdict on `group` by a system such as Kueue; None if there is none."""
     said = _read_verdicts(cluster, state, [group.subject])
     return next((each.words for each in said if each.words.condition == ADMITTED), None)
 
 
-def is_admitted(cluster: Cluster, state: State, group: Group | None) -> bool | None:
+def is_admitted(cluster: ClusterView, state: State, group: Group | None) -> bool | None:
     """Return whether a system such as Kueue has admitted `group`; None if there is no verdict."""
     said = last_admission_verdict(cluster, state, group) if group is not None and group.foreign else None
     return None if said is None else said.status == "True"
@@ -108,17 +110,19 @@ def is_declared_by_labels(cluster: HasManifests, group: Group) -> bool:
     return isinstance(system, PodLabelGangAdapter)
 
 
-def verdicts_about_group(cluster: Cluster, state: State, group: Group) -> Iterator[VerdictObserved]:
+def verdicts_about_group(cluster: ClusterView, state: State, group: Group) -> Iterator[VerdictObserved]:
     """Yield all verdicts ever logged for `group` and its members, also deleted ones, newest first."""
     return (said.words for said in _read_verdicts(cluster, state, _log_subjects_with_verdicts(state, group)))
 
 
-def verdicts_about_pod(cluster: Cluster, state: State, subject: str, uid: str) -> Iterator[VerdictObserved]:
+def verdicts_about_pod(
+    cluster: ClusterView, state: State, subject: str, uid: str
+) -> Iterator[VerdictObserved]:
     """Yield all verdicts ever logged for one Pod, which may be gone, newest first."""
     return (said.words for said in _read_verdicts(cluster, state, [subject]) if said.words.uid == uid)
 
 
-def _current_refusals(cluster: Cluster, state: State, record: Pod | Group) -> Iterator[_LoggedVerdict]:
+def _current_refusals(cluster: ClusterView, state: State, record: Pod | Group) -> Iterator[_LoggedVerdict]:
     """Yield the scheduler's refusals that still apply to a Pod or group, newest first.
 
     Only the latest refusal per object and condition counts. If it names no cause, older ones follow, up to
@@ -143,7 +147,7 @@ def _log_subjects_with_verdicts(state: State, record: Pod | Group) -> list[str]:
     return list(dict.fromkeys((record.subject, *leaves)))
 
 
-def _read_verdicts(cluster: Cluster, state: State, subjects: list[str]) -> Iterator[_LoggedVerdict]:
+def _read_verdicts(cluster: ClusterView, state: State, subjects: list[str]) -> Iterator[_LoggedVerdict]:
     """Yield the logged scheduler verdicts about the given objects, newest first."""
     histories = [
         cluster.log.history(subject, until=state.position, newest_first=True) for subject in subjects

@@ -30,7 +30,7 @@ from ganger.interpreting.describing.advice import (
     with_unmodelled_rules,
 )
 from ganger.interpreting.workloads.read_scope import lacks_other_namespaces
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 ATTEMPT_WINDOW_US: Final = 10 * SECOND
 
@@ -48,7 +48,7 @@ class _ReportedAttempt(NamedTuple):
 class ShadowScheduler:
     """Replays a cluster's events, and computes ganger's decision at each decision of the real scheduler."""
 
-    def __init__(self, cluster: Cluster, state: State) -> None:
+    def __init__(self, cluster: ClusterView, state: State) -> None:
         self.state = state
         self._cluster = cluster
         self._attempts: dict[str, _ReportedAttempt] = {}
@@ -158,7 +158,7 @@ class ShadowScheduler:
         return with_unmodelled_rules(advice, tuple(dict.fromkeys((*named, *others))))
 
 
-def first_verdict_position(cluster: Cluster, group: str, position: int) -> int:
+def first_verdict_position(cluster: ClusterView, group: str, position: int) -> int:
     """Given the log position of a verdict on a group, return that of the same attempt's first verdict."""
     log, first = cluster.log, position
     earliest = max(

@@ -24,7 +24,7 @@ from ganger.interpreting.workloads.read_scope import (
     readable_namespaces,
     scope_of,
 )
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 NO_PODS_MESSAGE: Final = "no Pod was read: either there is none, or they were left out"
 _SAVE_NODES: Final = "Save them with `kubectl get nodes -o yaml` and give that file, too"
@@ -37,7 +37,7 @@ class UnreadNodes(NamedTuple):
     all_of_them: bool
 
 
-def find_unread_nodes(cluster: Cluster, state: State) -> UnreadNodes | None:
+def find_unread_nodes(cluster: ClusterView, state: State) -> UnreadNodes | None:
     """Describe the Nodes that are missing from ganger's input; None if there is no sign of any.
 
     A snapshot is assumed to have all Nodes or none: if one of its Pods names another Node, that Node was
@@ -72,7 +72,7 @@ def _reports_no_node(state: State) -> bool:
     return bool(groups) and not any(each.registered for each in groups)
 
 
-def is_pod_list_trustworthy(cluster: Cluster, state: State) -> bool:
+def is_pod_list_trustworthy(cluster: ClusterView, state: State) -> bool:
     """Return whether ganger read the Pods, so that a Pod that it does not know really does not exist.
 
     A dump file counts only if it contains at least one Pod.
@@ -84,14 +84,14 @@ def is_pod_list_trustworthy(cluster: Cluster, state: State) -> bool:
     return is_listed or any(cluster.log.events_of_type(PodAdded.__name__, until=state.position, limit=1))
 
 
-def was_ever_in_log(cluster: Cluster, state: State, subject: str) -> bool:
+def was_ever_in_log(cluster: ClusterView, state: State, subject: str) -> bool:
     """Return whether a Node or group was ever recorded in the log, not merely mentioned by its Pods."""
     kind = subject.partition("/")[0]
     own = f"{kind}Added", f"{kind}Deleted"  # the first may be pruned
     return any(event.type in own for event in cluster.log.history(subject, until=state.position))
 
 
-def deleted_nodes_with_pods(cluster: Cluster, state: State) -> set[str]:
+def deleted_nodes_with_pods(cluster: ClusterView, state: State) -> set[str]:
     """The names of Nodes that Pods are on, and that are known to exist no longer.
 
     Absence from a user's dump file is no proof, since the dump may be filtered by label.
@@ -108,13 +108,13 @@ def _missing_nodes_with_pods(state: State) -> set[str]:
     return {str(pod.node) for pod in state.bound_pods()} - state.node_records.keys()
 
 
-def _unparsable_nodes(cluster: Cluster, state: State, nodes: Iterable[str]) -> set[str]:
+def _unparsable_nodes(cluster: ClusterView, state: State, nodes: Iterable[str]) -> set[str]:
     subjects = sorted(f"{NotUnderstood.__name__}/{node}" for node in nodes)
     events = cluster.log.events_with_their_subject(subjects, until=state.position)
     return {subject.partition("/")[2] for subject, _ in events}
 
 
-def _unread_nodes_with_pods(cluster: Cluster, state: State) -> Iterator[str]:
+def _unread_nodes_with_pods(cluster: ClusterView, state: State) -> Iterator[str]:
     """The names of Nodes that Pods run on, and that the log has never had.
 
     A Pod can name a Node that does not exist. So if all Nodes were listed, only those that could not be

@@ -39,7 +39,7 @@ from ganger.interpreting.findings.finding import Outlook, Stage
 from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
 from ganger.store.chain import StoredEvent
 from ganger.store.skipped_damage import skipping_damage
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 GROUPINGS: Final = ("reason", "namespace", "gang", "job", "cause", "stage")
 STAGES: Final = (Stage.QUEUE.value, Stage.CREATION.value, Stage.SCHEDULING.value)
@@ -117,7 +117,7 @@ def needs_examiner(wanted: RejectionFilter, by: str | None, *, explain: bool) ->
 
 
 def find_rejections(
-    cluster: Cluster,
+    cluster: ClusterView,
     wanted: RejectionFilter,
     *,
     by: str | None = None,
@@ -135,7 +135,10 @@ def find_rejections(
 
 @skipping_damage()
 def list_rejections(
-    cluster: Cluster, wanted: RejectionFilter, paging: Paging = WHOLE_LIST, examiner: Examiner | None = None
+    cluster: ClusterView,
+    wanted: RejectionFilter,
+    paging: Paging = WHOLE_LIST,
+    examiner: Examiner | None = None,
 ) -> RejectionPage:
     """Return a page of rejections. Raises as `find_rejections`."""
     step = None if paging.limit is None else paging.limit + 1
@@ -149,7 +152,7 @@ def list_rejections(
     )
 
 
-def require_no_pruned_rejections(cluster: Cluster, wanted: RejectionFilter, paging: Paging) -> None:
+def require_no_pruned_rejections(cluster: ClusterView, wanted: RejectionFilter, paging: Paging) -> None:
     """Raise Expired if rejections after `paging.after` may have been pruned. Call it after the read."""
 
     def is_listed(position: int) -> bool:
@@ -185,7 +188,7 @@ def _with_causes(
 
 @skipping_damage()
 def count_rejections(
-    cluster: Cluster,
+    cluster: ClusterView,
     wanted: RejectionFilter,
     by: str,
     paging: Paging = WHOLE_LIST,
@@ -263,7 +266,9 @@ class _Tally:
         )
 
 
-def select_rejections(cluster: Cluster, wanted: RejectionFilter, paging: Paging) -> Iterator[LoggedRejection]:
+def select_rejections(
+    cluster: ClusterView, wanted: RejectionFilter, paging: Paging
+) -> Iterator[LoggedRejection]:
     period = parse_period(cluster, wanted)
     if wanted.stage and wanted.stage not in STAGES:
         raise invalid_value_error("stage", wanted.stage, f"must be one of {', '.join(STAGES)}")
@@ -275,7 +280,7 @@ def select_rejections(cluster: Cluster, wanted: RejectionFilter, paging: Paging)
     return filter_rejections(rejections, wanted)
 
 
-def rejection_of_event(cluster: Cluster, event: StoredEvent, examiner: Examiner) -> Rejection | None:
+def rejection_of_event(cluster: ClusterView, event: StoredEvent, examiner: Examiner) -> Rejection | None:
     """Return the rejection to which an event belongs, with its cause if it could be examined."""
     period = parse_period(cluster, RejectionFilter())
     found = RejectionsOfPeriod(cluster, STAGES, period, range(1, period.last + 1)).read_of_event(event)
@@ -311,7 +316,7 @@ def _redact_reasons(rejection: LoggedRejection, redact: Callable[[str], str]) ->
 
 
 def rejection_notes(
-    cluster: Cluster, wanted: RejectionFilter, examiner: Examiner | None, *, is_empty: bool
+    cluster: ClusterView, wanted: RejectionFilter, examiner: Examiner | None, *, is_empty: bool
 ) -> Iterator[str]:
     """Yield sentences about what an answer leaves out, after its rejections were read."""
     period = parse_period(cluster, wanted)
@@ -342,7 +347,7 @@ def rejection_notes(
         yield WAITING_NOTE
 
 
-def _other_namespaces(cluster: Cluster, wanted: RejectionFilter) -> list[str]:
+def _other_namespaces(cluster: ClusterView, wanted: RejectionFilter) -> list[str]:
     """Return the other visible namespaces with rejections in the period, the nearest name first."""
     everywhere = select_rejections(cluster, replace(wanted, namespace=None), WHOLE_LIST)
     others = {each.namespace for each in everywhere if each.namespace != wanted.namespace}

@@ -10,7 +10,7 @@ from ganger.history.logged_rejections import LoggedRejection, RejectionReader
 from ganger.history.selection import SelectedPeriod, object_events, require_schedulable
 from ganger.interpreting.findings.finding import Stage
 from ganger.store.chain import StoredEvent
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 _FIRST_STEP: Final = 2_000
 _LARGEST_STEP: Final = 64_000
@@ -24,7 +24,7 @@ class RejectionsOfPeriod:
     """
 
     def __init__(
-        self, cluster: Cluster, stages: Collection[str], period: SelectedPeriod, positions: range
+        self, cluster: ClusterView, stages: Collection[str], period: SelectedPeriod, positions: range
     ) -> None:
         self._cluster = cluster
         self._by_schedulers = RejectionReader(cluster) if Stage.SCHEDULING in stages else None

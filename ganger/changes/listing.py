@@ -56,7 +56,7 @@ from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.case.case import Case
 from ganger.why.doors.changes import operations_since
 from ganger.why.next_runs.listing import NextRuns, blocked_cron_runs, blocked_next_runs
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 _NOT_FINISHED: Final = "The search has not finished, so more jobs may be hurt."
 _QUICK_PROJECTION_EVENTS: Final = 20_000
@@ -106,7 +106,7 @@ class _Account:
 
 
 def list_changes(
-    cluster: Cluster,
+    cluster: ClusterView,
     since: Moment | None = None,
     until: Moment | None = None,
     *,
@@ -148,7 +148,7 @@ class ChangesSearch:
 
     def __init__(
         self,
-        cluster: Cluster,
+        cluster: ClusterView,
         since: Moment | None = None,
         until: Moment | None = None,
         *,

@@ -17,7 +17,7 @@ from ganger.interpreting.describing.event_summaries import describe_watch_gap
 from ganger.interpreting.findings.changes import Operation
 from ganger.interpreting.workloads.lives.pod_life import LOG_DELAY_US
 from ganger.why.case.case import NO_JOB, Case
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 NO_HISTORY: Final = (
     "this source shows only one moment of the cluster, so it has no changes; "
@@ -39,7 +39,7 @@ class ExaminedPeriod(NamedTuple):
         return operation.changes[-1].position > self.since.position
 
 
-def case_at_end(cluster: Cluster, since: Moment | None, until: Moment | None) -> Case:
+def case_at_end(cluster: ClusterView, since: Moment | None, until: Moment | None) -> Case:
     """Return the cluster at `until`, or else at the default end of a period from `since`.
 
     If `until` is in an unreadable span, the period ends before the damage.

@@ -23,7 +23,7 @@ from ganger.schedule.scheduler_metrics import SchedulerMetrics
 from ganger.store.errors import StoreFull
 from ganger.store.space import SpaceWatch
 from ganger.worker.clocks import wall_us
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 lazy from ganger.api.listening import listener_url, open_listener
 lazy from ganger.api.local_clients import LocalClientGuard
 lazy from ganger.api.monitoring.job_metrics import JobMetrics
@@ -89,7 +89,7 @@ def run_recorder_thread(
 
 @contextmanager
 def serve_metrics(
-    cluster: Cluster,
+    cluster: ClusterView,
     follower: RecorderOrScheduler,
     space: SpaceWatch,
     host: str,

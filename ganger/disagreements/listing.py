@@ -28,7 +28,7 @@ from ganger.store.errors import DamagedEvent
 from ganger.store.skipped_damage import left_out_if_unreadable, skipping_damage
 from ganger.trial.dry_run_scheduler import DryRunScheduler
 from ganger.trial.trial import Trial
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.folded_log import first_state
 from ganger.worker.object_views import record_of
 
@@ -70,7 +70,7 @@ class DisagreementList(msgspec.Struct, frozen=True, kw_only=True, rename="camel"
 
 @skipping_damage()
 def find_disagreements(
-    cluster: Cluster,
+    cluster: ClusterView,
     *,
     since: Moment | None = None,
     until: Moment | None = None,
@@ -108,7 +108,7 @@ def find_disagreements(
     )
 
 
-def _decisions_unlike_scheduler(cluster: Cluster, first: int, last: int) -> Iterator[Advised]:
+def _decisions_unlike_scheduler(cluster: ClusterView, first: int, last: int) -> Iterator[Advised]:
     """Yield ganger's decisions that differ from the scheduler's between two positions, newest first.
 
     If no recorder has logged them, they are computed now.
@@ -127,7 +127,7 @@ def _decisions_unlike_scheduler(cluster: Cluster, first: int, last: int) -> Iter
     return (advice for advice in found if first <= advice.snapshot <= last)
 
 
-def _disagreements_before_prune(cluster: Cluster, first: int) -> Iterator[Advised]:
+def _disagreements_before_prune(cluster: ClusterView, first: int) -> Iterator[Advised]:
     """Yield disagreements from the pruned part of the log that still apply to its oldest State."""
     begins = cluster.log.position_before_start()
     if first > begins:
@@ -141,7 +141,7 @@ def _disagreements_before_prune(cluster: Cluster, first: int) -> Iterator[Advise
         yield from (advice for advice in again if advice is not None and advice.agreement == DIFFERS)
 
 
-def _was_written_by_recorder(cluster: Cluster) -> bool:
+def _was_written_by_recorder(cluster: ClusterView) -> bool:
     """Return True if `ganger record` wrote the log, and False if it was imported from files."""
     observed = cluster.state.observed
     if observed is not None and observed.source == "watch" and observed.cluster:
@@ -149,7 +149,7 @@ def _was_written_by_recorder(cluster: Cluster) -> bool:
     return any(cluster.log.history(ALL_ADVICE, limit=1))
 
 
-def _replay_shadow_scheduler(cluster: Cluster) -> Iterator[Advised]:
+def _replay_shadow_scheduler(cluster: ClusterView) -> Iterator[Advised]:
     if is_snapshot_without_history(cluster.state):
         scheduler = ShadowScheduler(cluster, cluster.state_at(cluster.position))
         yield from filter(None, map(scheduler.advise_on_listed_refusal, scheduler.refused_entity_names()))
@@ -164,7 +164,7 @@ def _replay_shadow_scheduler(cluster: Cluster) -> Iterator[Advised]:
             scheduler = cluster.resume_after(damage, resume, scheduler.state.position)
 
 
-def _confirmed_disagreement(cluster: Cluster, advice: Advised) -> SchedulerDisagreement | None:
+def _confirmed_disagreement(cluster: ClusterView, advice: Advised) -> SchedulerDisagreement | None:
     """Return the disagreement with the scheduler; None if states just before or after explain it."""
     state = cluster.state_at(advice.snapshot)
     words = (_confirm_disputed_refusal if advice.binding is None else _confirm_disputed_binding)(
@@ -186,7 +186,7 @@ def _confirmed_disagreement(cluster: Cluster, advice: Advised) -> SchedulerDisag
     )
 
 
-def _confirm_disputed_refusal(cluster: Cluster, state: State, advice: Advised) -> tuple[str, str] | None:
+def _confirm_disputed_refusal(cluster: ClusterView, state: State, advice: Advised) -> tuple[str, str] | None:
     """Return the scheduler's name and message for a job that it refused and ganger would start.
 
     None if ganger also refuses on a state that the scheduler may have seen, or if a later message of the same
@@ -209,7 +209,7 @@ def _confirm_disputed_refusal(cluster: Cluster, state: State, advice: Advised) -
     return refusal.words.scheduler, refusal.words.message
 
 
-def _confirm_disputed_binding(cluster: Cluster, state: State, advice: Advised) -> tuple[str, str] | None:
+def _confirm_disputed_binding(cluster: ClusterView, state: State, advice: Advised) -> tuple[str, str] | None:
     """Return the scheduler's name and `bound it to …`; None if the Pod fit a second earlier or later.
 
     A node can change while a binding is on its way, and bindings arrive in another order than they were
@@ -226,5 +226,5 @@ def _confirm_disputed_binding(cluster: Cluster, state: State, advice: Advised) -
     return pod.spec.scheduler, f"bound it to {node}"
 
 
-def _state_at_time(cluster: Cluster, at: int) -> State:
+def _state_at_time(cluster: ClusterView, at: int) -> State:
     return cluster.state_at(cluster.log.position_at(at))

@@ -36,14 +36,14 @@ from ganger.domain.scheduling.pod_rules import pods_with_shapes
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.advice import recompute_advice
 from ganger.worker.batch import Batch
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import records_of
 
 MAX_ADMISSIONS: Final = 10_000
 """The search for a smaller example ends when it has admitted so many objects, which takes seconds."""
 
 
-def smallest_example(cluster: Cluster, state: State, advice: Advised) -> tuple[tuple[Manifest, ...], str]:
+def smallest_example(cluster: ClusterView, state: State, advice: Advised) -> tuple[tuple[Manifest, ...], str]:
     """Return manifests that reproduce ganger's decision in an empty cluster, and a note on any flaw.
 
     The note says why there are no manifests, or that they may not be minimal. ganger decided on `state`.
@@ -68,7 +68,7 @@ def smallest_example(cluster: Cluster, state: State, advice: Advised) -> tuple[t
 class _Example:
     """Builds manifests that reproduce a disagreement. `optional` names the Pods or nodes it may omit."""
 
-    def __init__(self, cluster: Cluster, state: State, advice: Advised) -> None:
+    def __init__(self, cluster: ClusterView, state: State, advice: Advised) -> None:
         self._cluster, self._state, self._advice = cluster, state, advice
         self._admitted = 0
         places = advice.places if advice.binding is None else (advice.binding,)

@@ -48,14 +48,14 @@ from ganger.store.chain import LogHead, StoredEvent
 from ganger.store.damage import require_intact_events
 from ganger.store.log import ATTEMPT, PAGE, EventLog, before_log_start_error
 from ganger.store.skipped_damage import skipping_damage
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import records_of
 
 _CARRIED_TYPES: Final = {Pod: {"Advised", "PodNominated", "PodPlaced", "PodUpdated"}, Group: {"Advised"}}
 """The event types in an observed cluster of which a window carries each object's newest."""
 
 
-def build_start_with_older_events(cluster: Cluster, position: int) -> LogStartWithEvents | None:
+def build_start_with_older_events(cluster: ClusterView, position: int) -> LogStartWithEvents | None:
     """Return the State and older events that a log excerpt after `position` needs; None for a whole log.
 
     Batches are not split, so the window may begin some events earlier. Raises Expired if the log does not

@@ -26,7 +26,7 @@ from ganger.store.report_cache import CacheUpdate
 from ganger.store.retention.pruning import count_events_up_to, delete_pruned_rows, move_log_start
 from ganger.store.verify import Progress
 from ganger.worker.clocks import now_ignoring_forward_jumps
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 PRUNES_PER_RETENTION: Final = 30
 """A log that retains 30 days is pruned once a day. Each time reads the history of every Pod."""
@@ -57,7 +57,7 @@ class _Cut(NamedTuple):
 
 
 def prune(
-    cluster: Cluster,
+    cluster: ClusterView,
     until: int,
     *,
     dry_run: bool = False,
@@ -81,7 +81,7 @@ def prune(
 
 
 def _delete_old_events(
-    cluster: Cluster,
+    cluster: ClusterView,
     until: int,
     *,
     dry_run: bool,
@@ -127,7 +127,7 @@ def _delete_old_events(
     return PruneResult(head, stored - len(carried), len(carried), tuple(notes))
 
 
-def _find_cut(cluster: Cluster, last: int, begins: int) -> tuple[_Cut | None, DamagedEvent | None]:
+def _find_cut(cluster: ClusterView, last: int, begins: int) -> tuple[_Cut | None, DamagedEvent | None]:
     """Return the latest cut up to `last` that rests on no damage, and the damage that has moved it back."""
     log, obstacle = cluster.log, None
     while last > begins:
@@ -155,7 +155,7 @@ def _describe_moved_cut(obstacle: DamagedEvent) -> str:
 
 
 def _report_cache_or_none(
-    cluster: Cluster, cut: State, stop: Callable[[], bool], progress: Callable[[int, int], None]
+    cluster: ClusterView, cut: State, stop: Callable[[], bool], progress: Callable[[int, int], None]
 ) -> CacheUpdate | None:
     """Return the cache of the shorter log. Neither damage nor a bug in reports must prevent a prune."""
     try:
@@ -170,7 +170,9 @@ def _report_cache_or_none(
 
 
 @contextmanager
-def prune_in_background(cluster: Cluster, retention_us: int, notify: Callable[[str], None]) -> Iterator[None]:
+def prune_in_background(
+    cluster: ClusterView, retention_us: int, notify: Callable[[str], None]
+) -> Iterator[None]:
     """Periodically delete events older than `retention_us`, in a background thread.
 
     `notify` gets a line for each result. A failure is tried again later.
@@ -188,7 +190,7 @@ def prune_in_background(cluster: Cluster, retention_us: int, notify: Callable[[s
 
 
 def _run_prune_loop(
-    cluster: Cluster, retention_us: int, notify: Callable[[str], None], stop: threading.Event
+    cluster: ClusterView, retention_us: int, notify: Callable[[str], None], stop: threading.Event
 ) -> None:
     every_s = max(1.0, retention_us / SECOND / PRUNES_PER_RETENTION)
     pause_s = 0.0

@@ -14,7 +14,7 @@ from ganger.history.history import decode_attempt_or_advice
 from ganger.history.times.moments import resolve_moment
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 _NOUN_BY_TYPE: Final = {
     GroupAttempted.__name__: "the attempt",
@@ -24,7 +24,7 @@ _NOUN_BY_TYPE: Final = {
 
 
 def window_edge_warnings(
-    cluster: Cluster, since: str | None, until: str | None, begin: int, end: int | None
+    cluster: ClusterView, since: str | None, until: str | None, begin: int, end: int | None
 ) -> Iterator[str]:
     """Yield a sentence for each edge at which the window loses a decision, with the flag that includes it.
 
@@ -37,7 +37,7 @@ def window_edge_warnings(
         yield from _end_warnings(cluster, until, end)
 
 
-def _start_warnings(cluster: Cluster, since: str, begin: int, end: int | None) -> Iterator[str]:
+def _start_warnings(cluster: ClusterView, since: str, begin: int, end: int | None) -> Iterator[str]:
     log = cluster.log
     log_start = log.position_before_start()
     moment = resolve_moment(cluster, since, may_precede=True)
@@ -59,7 +59,7 @@ def _start_warnings(cluster: Cluster, since: str, begin: int, end: int | None) -
         yield f"{_describe_decision(lost[0])} depends on events before the window; to replay it, use {flag}"
 
 
-def _end_warnings(cluster: Cluster, until: str, end: int) -> Iterator[str]:
+def _end_warnings(cluster: ClusterView, until: str, end: int) -> Iterator[str]:
     time = resolve_moment(cluster, until).now
     if time % SECOND:
         return

@@ -24,7 +24,7 @@ from ganger.interpreting.describing.contention import Occupants
 from ganger.interpreting.workloads.jobs.lasting_kinds import is_daemon_set
 from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.interpreting.workloads.jobs.owners import owning_job_of
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 _OBJECT_EVENTS: Final = (ev.ObjectObserved.__name__, ev.ObjectGone.__name__)
 
@@ -39,7 +39,7 @@ class LaterArrivals:
     wait, and the log has the objects that it lacks.
     """
 
-    def __init__(self, cluster: Cluster, state: State, since: int, own_job: str | None) -> None:
+    def __init__(self, cluster: ClusterView, state: State, since: int, own_job: str | None) -> None:
         self._cluster = cluster
         self._state = state
         self._since = since

@@ -21,7 +21,7 @@ from ganger.history.times.moments import Moment
 from ganger.interpreting.workloads.jobs.job_view import JobView, root_group_of
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 SCHEDULED: Final = "scheduled"
 
@@ -36,7 +36,7 @@ class AttemptInTime(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 def attempts_of(
-    cluster: Cluster, ref: Ref, *, after: int = 0, until: int | None = None
+    cluster: ClusterView, ref: Ref, *, after: int = 0, until: int | None = None
 ) -> list[AttemptInTime]:
     """Return the rejections and the successes of an object in a range of positions, the oldest first.
 
@@ -72,7 +72,7 @@ def _attempts_among(steps: Iterable[LoggedRejection | StoredEvent]) -> Iterator[
             yield AttemptInTime(position=step.position, time=rfc3339_micro(step.at), outcome=outcome)
 
 
-def first_scheduled_moment_in(cluster: Cluster, ref: Ref, span: NameSpan) -> Moment | None:
+def first_scheduled_moment_in(cluster: ClusterView, ref: Ref, span: NameSpan) -> Moment | None:
     """Return the moment at which an object was first scheduled in a span; None if it was not."""
     for attempt in attempts_of(cluster, ref, after=span.after, until=span.until):
         if attempt.outcome == SCHEDULED:
@@ -80,7 +80,7 @@ def first_scheduled_moment_in(cluster: Cluster, ref: Ref, span: NameSpan) -> Mom
     return None
 
 
-def count_failed_attempts(cluster: Cluster, state: State, job: JobView, since: int) -> int:
+def count_failed_attempts(cluster: ClusterView, state: State, job: JobView, since: int) -> int:
     """Count the rejections of a job's gangs and single Pods, from the time `since` until `state`."""
     subjects = {pod.subject for pod in job.pods if pod.group is None}
     records: list[Pod | Group] = [*job.groups, *{pod.group: pod for pod in job.pods}.values()]

@@ -9,7 +9,7 @@ from typing import Final
 from ganger.history.lasting_changes import read_single_changes
 from ganger.history.recent_versions import RecentVersions
 from ganger.interpreting.findings.changes import Change
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 _FIRST_BLOCK: Final = 2_000
 _POSITION: Final = attrgetter("position")
@@ -18,7 +18,7 @@ _POSITION: Final = attrgetter("position")
 class ChangeRanges:
     """Reads the log on demand, in blocks that grow with their distance from the position `last`."""
 
-    def __init__(self, cluster: Cluster, last: int) -> None:
+    def __init__(self, cluster: ClusterView, last: int) -> None:
         self._cluster = cluster
         self._last = last
         self._blocks: dict[tuple[range, str | None], list[Change]] = {}

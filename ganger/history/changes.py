@@ -14,7 +14,7 @@ from ganger.domain.state.budgets import BudgetCounts
 from ganger.domain.state.conditions import is_incomplete_condition_due, pod_condition_messages
 from ganger.domain.state.state import State
 from ganger.store.page_size import size_of_event, take_page
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import (
     BuiltInObject,
     Visible,
@@ -69,7 +69,7 @@ class ChangeReader:
     Not thread-safe. Raises Expired if the log does not contain the events after that position.
     """
 
-    def __init__(self, cluster: Cluster, position: int) -> None:
+    def __init__(self, cluster: ClusterView, position: int) -> None:
         self._cluster = cluster
         self._state = cluster.state_at(position)
         self._unreturned: deque[RecordChange] = deque()

@@ -29,7 +29,7 @@ from ganger.interpreting.workloads.trimming.verdicts import ADMITTED
 from ganger.interpreting.workloads.undeclared_kinds import is_job_kind
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 
 class DeclaredWait(NamedTuple):
@@ -39,7 +39,7 @@ class DeclaredWait(NamedTuple):
     events: list[StoredEvent]
 
 
-def declared_waits_of(cluster: Cluster, gang: Ref) -> list[DeclaredWait]:
+def declared_waits_of(cluster: ClusterView, gang: Ref) -> list[DeclaredWait]:
     """Return what each job that has declared a PodGroup adds to its history, the oldest job first."""
     with cluster.lock:
         cluster.refresh()
@@ -66,7 +66,7 @@ def _first_pods_and_deletions(events: Sequence[StoredEvent]) -> list[StoredEvent
 
 
 def _declarations_of(
-    cluster: Cluster, state: State, gang: Ref, turns: Sequence[StoredEvent]
+    cluster: ClusterView, state: State, gang: Ref, turns: Sequence[StoredEvent]
 ) -> list[GangDeclaration]:
     reader = DeclarationReader(cluster.log, state, gang.name)
     jobs = reader.namesakes(gang.namespace)
@@ -153,7 +153,7 @@ def with_declared_waits(
     return sorted(every, key=lambda life: life.events[0].position)
 
 
-def declared_wait_start(cluster: Cluster, state: State, gang: Group) -> int:
+def declared_wait_start(cluster: ClusterView, state: State, gang: Group) -> int:
     """Return when the first wait of a gang began: with the wait of the job that declares it, if any."""
     if not gang.foreign or is_snapshot_without_history(state) or not _has_older_job(cluster, state, gang):
         return gang.created_us
@@ -166,7 +166,7 @@ def declared_wait_start(cluster: Cluster, state: State, gang: Group) -> int:
     return start
 
 
-def _has_older_job(cluster: Cluster, state: State, gang: Group) -> bool:
+def _has_older_job(cluster: ClusterView, state: State, gang: Group) -> bool:
     """Return whether a gang's job is more than a second older, which is the precision of their times."""
     ownership = ownership_index_for(state, OwnerLookup.for_cluster(cluster), gang.namespace)
     members = ownership.members.get(gang.key)

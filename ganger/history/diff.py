@@ -10,11 +10,11 @@ from ganger.history.times.moments import Moment
 from ganger.history.times.present import present_time
 from ganger.interpreting.describing.difference import StateDifference, diff_states
 from ganger.store.skipped_damage import left_out_if_unreadable, skipping_damage
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import compared_manifest_in
 
 
-def diff_cluster_between(cluster: Cluster, since: Moment, until: Moment | None = None) -> StateDifference:
+def diff_cluster_between(cluster: ClusterView, since: Moment, until: Moment | None = None) -> StateDifference:
     """Compare the cluster's state at two times (`until` None: now). Raises Expired for a future time."""
     before = cluster.state_at(since.position)
     if until is not None:
@@ -26,7 +26,7 @@ def diff_cluster_between(cluster: Cluster, since: Moment, until: Moment | None =
 
 
 @skipping_damage()
-def _compare(cluster: Cluster, before: State, after: State, *, then: int, now: int) -> StateDifference:
+def _compare(cluster: ClusterView, before: State, after: State, *, then: int, now: int) -> StateDifference:
     """If a manifest is damaged, the changed objects get no descriptions."""
     with left_out_if_unreadable():
         manifests_at = partial(cluster.manifests_at, read=compared_manifest_in)

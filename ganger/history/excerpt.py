@@ -16,7 +16,7 @@ from ganger.history.lookup.find import with_date_of_cut
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.times.present import present_time
 from ganger.store.chain import StoredEvent
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 lazy from ganger.history.declared_waits import DeclaredWait, declared_waits_of, with_declared_waits
 lazy from ganger.history.job_subjects import subjects_of_job
 
@@ -38,7 +38,7 @@ class Excerpt:
     `uid` selects one of several objects that have had the same name.
     """
 
-    cluster: Cluster
+    cluster: ClusterView
     ref: Ref
     since: ExcerptBound | None = None
     until: ExcerptBound | None = None

@@ -19,7 +19,7 @@ from ganger.interpreting.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.interpreting.workloads.stops.signs import SubjectSign, signs_in
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 UNREAD_TYPES: Final = (ev.GroupAttempted.__name__, ev.Advised.__name__)
 """Large events that change no life."""
@@ -67,7 +67,7 @@ def decode_in_order(events: Iterable[StoredEvent]) -> list[ev.Event]:
     return [EVENT_READER.decode_event(each.type, each.line) for _, each in sorted(distinct.items())]
 
 
-def follow_pods(cluster: Cluster, events: Sequence[ev.Event], listed: Iterable[Pod] = ()) -> FollowedPods:
+def follow_pods(cluster: ClusterView, events: Sequence[ev.Event], listed: Iterable[Pod] = ()) -> FollowedPods:
     """Follow the Pods in `events`, which are in the order of the log.
 
     `listed` are further Pods of a dump, whose events need not be read.
@@ -86,7 +86,7 @@ def follow_pods(cluster: Cluster, events: Sequence[ev.Event], listed: Iterable[P
 
 
 def follow_pods_and_their_nodes(
-    cluster: Cluster, events: Sequence[ev.Event], until: int, listed: Sequence[Pod] = ()
+    cluster: ClusterView, events: Sequence[ev.Event], until: int, listed: Sequence[Pod] = ()
 ) -> FollowedPods:
     """Follow Pods as `follow_pods` does, with the changes of nodes that explain their ends."""
     followed = follow_pods(cluster, events, listed)
@@ -96,13 +96,15 @@ def follow_pods_and_their_nodes(
     return follow_pods(cluster, sorted([*events, *of_nodes], key=attrgetter("position")), listed)
 
 
-def lives_of_pods(cluster: Cluster, keys: Iterable[str], until: int) -> dict[str, PodLife]:
+def lives_of_pods(cluster: ClusterView, keys: Iterable[str], until: int) -> dict[str, PodLife]:
     """Return by uid the lives of all Pods that have had one of `keys`, as of the position `until`."""
     events = read_events_of(cluster.log, {f"{POD.name}/{key}" for key in keys}, until)
     return follow_pods(cluster, events).follower.by_uid
 
 
-def stages_after(cluster: Cluster, events: Sequence[ev.Event]) -> list[tuple[ev.Event, PodLife, LifeStage]]:
+def stages_after(
+    cluster: ClusterView, events: Sequence[ev.Event]
+) -> list[tuple[ev.Event, PodLife, LifeStage]]:
     """Return each of `events` that is about a Pod, with that Pod's life and its stage after the event."""
     if not events:
         return []
@@ -139,7 +141,7 @@ def _add_early_signs(followed: FollowedPods) -> None:
             followed.other_signs.append((subject, uid, sign))
 
 
-def _complete_from_cut(followed: FollowedPods, cluster: Cluster, carried: Sequence[ev.Event]) -> None:
+def _complete_from_cut(followed: FollowedPods, cluster: ClusterView, carried: Sequence[ev.Event]) -> None:
     """Add what the first State of a pruned log knows. Of the time before, the log has only some events."""
     keys = sorted(subject.partition("/")[2] for subject in pod_subjects_in(carried))
     if not keys:

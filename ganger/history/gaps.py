@@ -18,7 +18,7 @@ from ganger.interpreting.describing.event_summaries import describe_watch_gap
 from ganger.store.errors import DamagedEvent, describe_harmful_damage
 from ganger.store.log import EventLog
 from ganger.store.skipped_damage import skipped_events, skipping_damage
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 MAX_GAP_NOTES: Final = 2
 
@@ -33,13 +33,13 @@ def gaps_between(log: EventLog, since: int, until: int | None) -> list[LoggedGap
     return sorted(_merge_overlapping_gaps(overlapping), key=lambda each: each.first.position)
 
 
-def gaps_to_report(cluster: Cluster, since: int, until: int | None) -> list[LoggedGap]:
+def gaps_to_report(cluster: ClusterView, since: int, until: int | None) -> list[LoggedGap]:
     """Like `gaps_between`, but without the recorder's stop at the end of an export, which hides nothing."""
     gaps = gaps_between(cluster.log, since, until)
     return [each for each in gaps if not _is_end_of_export(cluster, each.gap)]
 
 
-def _is_end_of_export(cluster: Cluster, gap: NotWatched) -> bool:
+def _is_end_of_export(cluster: ClusterView, gap: NotWatched) -> bool:
     is_last_stop = gap.cause == "stopped" and gap.until is None
     return is_last_stop and is_imported_record(cluster) and cluster.log.head().at - gap.since <= SECOND
 
@@ -68,7 +68,7 @@ def damage_notes() -> tuple[str, ...]:
 
 
 @contextmanager
-def asking_about_moment(cluster: Cluster) -> Iterator[None]:
+def asking_about_moment(cluster: ClusterView) -> Iterator[None]:
     """Skip damage in the block. If the moment rests on damage, the error says which moments do not."""
     try:
         with skipping_damage():
@@ -85,7 +85,7 @@ def describe_gaps(gaps: Sequence[NotWatched]) -> list[str]:
     return [f"The record has {len(gaps)} gaps in this period. In the longest, {describe_watch_gap(longest)}."]
 
 
-def describe_gaps_at(cluster: Cluster, at: int, state: State | None = None) -> tuple[str, ...]:
+def describe_gaps_at(cluster: ClusterView, at: int, state: State | None = None) -> tuple[str, ...]:
     """Say why an answer about a time may be out of date: damage that stops all writes, or gaps of a record.
 
     `state` is that of the answer, if it is known. In a block of `skipping_damage`, this also names the events
@@ -116,7 +116,7 @@ def _describe_skipped_events() -> str:
     return f"leaves out {missing}; `ganger log verify` says how to repair the log"
 
 
-def _describe_recording_gaps(cluster: Cluster, at: int, *, expects_commits: bool) -> tuple[str, ...]:
+def _describe_recording_gaps(cluster: ClusterView, at: int, *, expects_commits: bool) -> tuple[str, ...]:
     """Describe each recording gap that covers a time, including a recorder that has silently stopped."""
     gaps = [each.gap for each in gaps_to_report(cluster, at, at)]
     sentences = tuple(map(describe_watch_gap, gaps))
@@ -132,7 +132,7 @@ def _describe_recording_gaps(cluster: Cluster, at: int, *, expects_commits: bool
 
 
 @contextmanager
-def add_gaps_to_not_found(cluster: Cluster, at: int) -> Iterator[None]:
+def add_gaps_to_not_found(cluster: ClusterView, at: int) -> Iterator[None]:
     """Append any recording gaps to a NotFound raised in the block, since the object may have been missed."""
     try:
         yield

@@ -9,7 +9,7 @@ from ganger.interpreting.workloads.jobs.job_view import view_of
 from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.interpreting.workloads.jobs.per_state import once_per_state
 from ganger.interpreting.workloads.lives.ending import LifeState
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 lazy from ganger.history.stops import life_of_job
 
 
@@ -29,7 +29,7 @@ def _succeeded_pods_by_group(state: State) -> Counter[str | None]:
     return Counter(pod.group for pod in state.pods.values() if pod.phase == "Succeeded")
 
 
-def state_from_life(cluster: Cluster, state: State, group: Group) -> LifeState | None:
+def state_from_life(cluster: ClusterView, state: State, group: Group) -> LifeState | None:
     """Read the group's life from the log. Return None instead if its Pods or its owner tell how it stands."""
     if not needs_life_to_tell(state, group):
         return None

@@ -14,7 +14,7 @@ from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.kube.phrase import Ref, always_visible
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 lazy from ganger.interpreting.workloads.gang_systems.registry import adapter_for_system
 lazy from ganger.interpreting.workloads.jobs.owners import owning_job_of
 
@@ -34,7 +34,7 @@ class GroupOrigins:
     It caches, so create a new one for each query.
     """
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: ClusterView) -> None:
         self._log = cluster.log if cluster.state.observed is not None else None
         self._origins: dict[str, _Origin] = {}
 

@@ -46,7 +46,7 @@ from ganger.interpreting.describing.rejection_reasons import GANG_REJECTED, VAGU
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT, EventLog
 from ganger.store.skipped_damage import left_out_if_unreadable
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 lazy from ganger.history.read_object_changes import ObservedChangeDescriber
 lazy from ganger.interpreting.workloads.lives.follower import PodFollower
 
@@ -106,7 +106,7 @@ class EntryPage(msgspec.Struct, frozen=True, kw_only=True, tag=True, tag_field="
 
 
 def recording_gap_entries(
-    cluster: Cluster, subject: str, since: int | None, until: int | None
+    cluster: ClusterView, subject: str, since: int | None, until: int | None
 ) -> Iterator[HistoryEntry]:
     """Yield a history entry for each recording gap during an object's lifetime, within a time range."""
     first = next(cluster.log.history(subject, limit=1), None)
@@ -131,7 +131,7 @@ def to_history_entries(
     events: Iterable[StoredEvent],
     subject: str,
     event_at: Callable[[int], Event],
-    cluster: Cluster | None = None,
+    cluster: ClusterView | None = None,
     sees: Callable[[str], bool] = always_visible,
 ) -> Iterator[HistoryEntry]:
     """Convert stored log events to the history entries of one object.

@@ -11,7 +11,7 @@ from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.history.followed_pods import decode_in_order, stages_after
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import record_of
 
 
@@ -36,7 +36,7 @@ def pod_set_progress_of(state: State, subject: str) -> PodSetProgress | None:
     return _progress_of_pods(pods) if pods else None
 
 
-def count_pods_by_last_phase(cluster: Cluster, subject: str, until: int) -> Counter[str]:
+def count_pods_by_last_phase(cluster: ClusterView, subject: str, until: int) -> Counter[str]:
     """Count a PodGroup's Pods (or one Pod) by last known phase at a log position, including deleted Pods."""
     if subject.partition("/")[0] not in (POD.name, POD_GROUP.name):
         return Counter()

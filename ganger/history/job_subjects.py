@@ -27,7 +27,7 @@ from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.interpreting.workloads.jobs.owners import OwnerMetadata, guess_parents_by_name, normalize_kind
 from ganger.interpreting.workloads.jobs.registry import READERS
 from ganger.store.log import EventLog
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 NAME_PREFIX_LENGTH: Final = 40
 """Controllers cut a long name to fit their suffix. So many characters stay."""
@@ -52,7 +52,7 @@ class _OwnedObject(NamedTuple):
     group: str | None
 
 
-def subjects_of_job(cluster: Cluster, job: Ref, state: State | None = None) -> list[str]:
+def subjects_of_job(cluster: ClusterView, job: Ref, state: State | None = None) -> list[str]:
     """Return `Kind/namespace/name` of each object that the job has ever had, the job itself first.
 
     A caller that has a `state` of its own for the log's end needs no lock of the cluster.
@@ -69,7 +69,7 @@ def subjects_of_job(cluster: Cluster, job: Ref, state: State | None = None) -> l
     return list(subjects)[0 if has_own_events else 1 :]
 
 
-def find_owning_job(cluster: Cluster, child: Ref, kind: str | None, name: str) -> Ref:
+def find_owning_job(cluster: ClusterView, child: Ref, kind: str | None, name: str) -> Ref:
     """Return the job `kind/name` if the log shows that it owns this Pod or group; else return `child`.
 
     This finds a job whose own object was never recorded, and whose Pods are gone. None is any kind.
@@ -86,7 +86,7 @@ def find_owning_job(cluster: Cluster, child: Ref, kind: str | None, name: str) -
     return child
 
 
-def pods_named_after(cluster: Cluster, job: Ref) -> list[str]:
+def pods_named_after(cluster: ClusterView, job: Ref) -> list[str]:
     """Return the subjects of all Pods whose names begin with the job's, except those of other such jobs."""
     stem = f"{job.namespace}/" + f"{job.name}-"[:NAME_PREFIX_LENGTH]
     pods = cluster.log.subjects_with_prefix(f"{POD.name}/{stem}")
@@ -97,19 +97,19 @@ def pods_named_after(cluster: Cluster, job: Ref) -> list[str]:
     return [pod for pod in pods if not _is_named_after(others, Ref.parse(pod).name, is_pod=True)]
 
 
-def _current_subjects(cluster: Cluster, job: Ref) -> list[str]:
+def _current_subjects(cluster: ClusterView, job: Ref) -> list[str]:
     with cluster.lock:
         cluster.refresh()
         return _subjects_in(cluster, cluster.state, job)
 
 
-def _subjects_in(cluster: Cluster, state: State, job: Ref) -> list[str]:
+def _subjects_in(cluster: ClusterView, state: State, job: Ref) -> list[str]:
     view = view_of(state, cluster.manifests_at, job, OwnerLookup.for_cluster(cluster))
     parts = [log_subject_of_job(part.ref) for part in view.parts]
     return [*(group.subject for group in view.groups), *(pod.subject for pod in view.pods), *parts]
 
 
-def _objects_named_after(cluster: Cluster, job: Ref, current: Iterable[str]) -> Iterator[_OwnedObject]:
+def _objects_named_after(cluster: ClusterView, job: Ref, current: Iterable[str]) -> Iterator[_OwnedObject]:
     log = cluster.log
     own_kind = job.kind.partition(".")[0]
     refs = [Ref.parse(each) for each in sorted(_subjects_with_name_of(log, job, current))]
@@ -164,7 +164,7 @@ def _subjects_with_usual_names(log: EventLog, job_kind: str, namespace: str, nam
     return subjects
 
 
-def _other_jobs_with_own_names(cluster: Cluster, job: Ref, names: Sequence[str]) -> set[str]:
+def _other_jobs_with_own_names(cluster: ClusterView, job: Ref, names: Sequence[str]) -> set[str]:
     """Return those of `names`, jobs of the same kind, after which no object of `job` can be named.
 
     The Pod `train-1-x` may have the index 1 of `train`, and `train-worker-0` its role `worker`.

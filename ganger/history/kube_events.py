@@ -23,7 +23,7 @@ from ganger.interpreting.describing.kube_events import (
     kube_events_caused_by,
 )
 from ganger.store.chain import StoredEvent
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 EVENT_TTL_US = HOUR
 """The time for which Kubernetes retains an Event after its last change (kube-apiserver, --event-ttl)."""
@@ -31,7 +31,7 @@ EVENT_TTL_US = HOUR
 _UUID_NAMESPACE = uuid.UUID("6f1d1a5e-2f2b-5b0e-9c57-0d6a5d1f7c11")
 
 
-def events_about_pod(cluster: Cluster, key: str, *, until: int | None = None) -> list[KubeEvent]:
+def events_about_pod(cluster: ClusterView, key: str, *, until: int | None = None) -> list[KubeEvent]:
     """All Events about the Pod `key`, including earlier Pods with that name, up to position `until`.
 
     The cost depends on the history of the Pod.
@@ -49,7 +49,7 @@ def events_about_pod(cluster: Cluster, key: str, *, until: int | None = None) ->
     return recorder.events
 
 
-def recent_events(cluster: Cluster, *, now: int, until: int | None = None) -> list[KubeEvent]:
+def recent_events(cluster: ClusterView, *, now: int, until: int | None = None) -> list[KubeEvent]:
     """The Events of the hour before `now` (microseconds), up to position `until`.
 
     The cost depends on the log events of the last one to two hours, and on the size of the cluster, not
@@ -152,7 +152,7 @@ def _object_reference(kind: str, key: str, uid: str, revision: int) -> dict[str,
     }
 
 
-def _read_preemptor_from_log(cluster: Cluster, subject: str, position: int) -> Preemptor:
+def _read_preemptor_from_log(cluster: ClusterView, subject: str, position: int) -> Preemptor:
     """Return a preemptor's UID, nominated node and attempt, by reading the log backwards from `position`."""
     node, attempt, key = None, 0, subject.partition("/")[2]
     for event in _decode_events(cluster.log.history(subject, until=position, newest_first=True)):

@@ -14,7 +14,7 @@ from ganger.domain.objects import Group
 from ganger.domain.state.stored_manifests import read_group
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 _PARENT = b"parentCompositePodGroupName"
 
@@ -98,7 +98,7 @@ def log_subject_of_job(job: Ref) -> str:
     return f"{job.kind.partition('.')[0]}/{job.key}"
 
 
-def find_root_composites(cluster: Cluster, group: str) -> list[str]:
+def find_root_composites(cluster: ClusterView, group: str) -> list[str]:
     """Return the subjects of the CompositePodGroups at the top of each tree that a group has been in."""
     roots = []
     ancestors = [group]
@@ -111,7 +111,7 @@ def find_root_composites(cluster: Cluster, group: str) -> list[str]:
     return roots
 
 
-def descendant_group_events(cluster: Cluster, composite: str, until: int) -> Iterator[StoredEvent]:
+def descendant_group_events(cluster: ClusterView, composite: str, until: int) -> Iterator[StoredEvent]:
     """Yield the events of all groups under a CompositePodGroup, and of their Pods, in no order."""
     children: dict[str, set[str]] = {}
     for group in _groups_beside(cluster, composite, until):
@@ -133,7 +133,7 @@ def descendant_group_events(cluster: Cluster, composite: str, until: int) -> Ite
                 yield from life.events
 
 
-def _groups_beside(cluster: Cluster, composite: str, until: int) -> Iterator[Group]:
+def _groups_beside(cluster: ClusterView, composite: str, until: int) -> Iterator[Group]:
     """Yield the groups that existed beside a composite. The log has no index by parent.
 
     After its last start, only those are found that still exist. Any other has never been tried.

@@ -35,7 +35,7 @@ from ganger.store.chain import StoredEvent
 from ganger.store.errors import DamagedEvent
 from ganger.store.log import ATTEMPT
 from ganger.store.skipped_damage import skip_or_raise
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 _VERDICT: Final = VerdictObserved.__name__
 
@@ -111,7 +111,7 @@ class RejectionReader:
     A pruned log retains some older events. They give findings, but are no rejections of their own.
     """
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: ClusterView) -> None:
         self._cluster = cluster
         self._log = cluster.log
         self._start = cluster.log.position_before_start()

@@ -6,7 +6,7 @@ from typing import NamedTuple
 from ganger.domain.events import ObjectGone
 from ganger.domain.kube.phrase import Ref
 from ganger.history.excerpt import Excerpt
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 
 class NameSpan(NamedTuple):
@@ -16,7 +16,7 @@ class NameSpan(NamedTuple):
     until: int | None = None
 
 
-def span_of_name(cluster: Cluster, ref: Ref, position: int | None) -> NameSpan:
+def span_of_name(cluster: ClusterView, ref: Ref, position: int | None) -> NameSpan:
     """Return the span of the object that had the name at `position`, or last had it; None is now."""
     excerpt = Excerpt(cluster, ref)
     if excerpt.kind is not None:

@@ -36,7 +36,7 @@ from ganger.interpreting.describing.figures.rivals import Holder
 from ganger.interpreting.workloads.jobs.owners import owning_job_of
 from ganger.store.log import MAX_POSITION
 from ganger.store.skipped_damage import left_out_if_unreadable
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import record_of
 
 MAX_ATTEMPTS: Final = 1_000
@@ -69,7 +69,7 @@ class WaitHistory(NamedTuple):
 
 
 def attempts_and_node_users_of(
-    cluster: Cluster,
+    cluster: ClusterView,
     kind: Kind,
     key: str,
     since: Moment,
@@ -119,7 +119,7 @@ class _NodeUse(NamedTuple):
 
 
 def _node_uses_during_wait(
-    cluster: Cluster, waited: _LastWait | None, since: Moment, end: State
+    cluster: ClusterView, waited: _LastWait | None, since: Moment, end: State
 ) -> list[_NodeUse]:
     if waited is None or waited.wait.contention is None:
         return []
@@ -159,7 +159,7 @@ def _newest_with_all_members(versions: Iterable[Occupants]) -> list[Occupants]:
     return list(newest.values())
 
 
-def _departure_times(cluster: Cluster, occupants: Sequence[Occupants], end: State) -> dict[str, int]:
+def _departure_times(cluster: ClusterView, occupants: Sequence[Occupants], end: State) -> dict[str, int]:
     """Return by subject when the last Pod left its node, for the occupants that have no node in `end`."""
     staying = {pod.uid for pod in end.bound_pods()}
     departed = [each for each in occupants if staying.isdisjoint(each.members)]
@@ -171,7 +171,7 @@ def _departure_times(cluster: Cluster, occupants: Sequence[Occupants], end: Stat
 
 
 def _find_last_wait(
-    cluster: Cluster, kind: Kind, key: str, end: State, since: Moment, attempts: Sequence[AttemptInTime]
+    cluster: ClusterView, kind: Kind, key: str, end: State, since: Moment, attempts: Sequence[AttemptInTime]
 ) -> _LastWait | None:
     """Return a job's wait in the State `end`, else its last wait before it was scheduled or deleted."""
     last = attempts[-1] if attempts else None

@@ -19,7 +19,7 @@ from ganger.interpreting.describing.writers import writer_of
 from ganger.interpreting.findings.changes import SCHEDULER_CONFIGURATION, FieldChange
 from ganger.interpreting.findings.edits import Manifest
 from ganger.store.chain import StoredEvent
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 
 class DescribedEvent(NamedTuple):
@@ -44,7 +44,7 @@ class _Content(NamedTuple):
 
 
 def describe_event(
-    cluster: Cluster, stored: StoredEvent, as_visible: Callable[[StoredEvent], StoredEvent | None]
+    cluster: ClusterView, stored: StoredEvent, as_visible: Callable[[StoredEvent], StoredEvent | None]
 ) -> DescribedEvent:
     """Describe an event. `as_visible` returns an earlier event as the reader may see it, or None."""
     event = _decode(stored)
@@ -86,7 +86,7 @@ def _subject_of(kind: str, key: str) -> str:
     return f"{kind.partition('.')[0]}/{key}"
 
 
-def _find_version_before(cluster: Cluster, content: _Content, position: int) -> StoredEvent | None:
+def _find_version_before(cluster: ClusterView, content: _Content, position: int) -> StoredEvent | None:
     """Return the last event with the object's manifest; None if the object is new, or that was pruned."""
     for stored in cluster.log.history(content.subject, until=position - 1, newest_first=True):
         if content.kind == NODE.name and not stored.type.startswith(NODE.name):
@@ -102,7 +102,9 @@ def _compare(before: _Content | None, after: _Content) -> list[FieldChange]:
     return changed_fields(after.kind, old_manifest or {}, after.manifest or {})
 
 
-def _summarize(cluster: Cluster, stored: StoredEvent, earlier: StoredEvent | None) -> tuple[str, str | None]:
+def _summarize(
+    cluster: ClusterView, stored: StoredEvent, earlier: StoredEvent | None
+) -> tuple[str, str | None]:
     """Return the event's line in a history, with the name of its object, and its writer."""
     payload = _decode(stored).payload
     if isinstance(payload, ev.ObjectGone) and payload.kind in REPORT_KINDS:

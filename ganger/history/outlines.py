@@ -21,7 +21,7 @@ from ganger.history.excerpt import Excerpt
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT
 from ganger.store.skipped_damage import skipped_events
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 _OUTLINES_IN_MEMORY: Final = 64
 _EVENTS_IN_MEMORY: Final = 1_000_000
@@ -112,7 +112,7 @@ def _topic_of(stored: StoredEvent) -> _Topic | None:
             return None
 
 
-_KEPT: Final[WeakKeyDictionary[Cluster, dict[Hashable, Outline]]] = WeakKeyDictionary()
+_KEPT: Final[WeakKeyDictionary[ClusterView, dict[Hashable, Outline]]] = WeakKeyDictionary()
 """The outlines of each cluster, the one that was used last at the end."""
 _LOCK: Final = threading.Lock()
 

@@ -14,7 +14,7 @@ from ganger.interpreting.findings.stops import Stop
 from ganger.interpreting.workloads.jobs.owners import owning_job_of
 from ganger.interpreting.workloads.jobs.per_state import once_per_state
 from ganger.interpreting.workloads.lives.pod_life import LOG_DELAY_US
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 _NEAR_EVENTS: Final = 300
 """A preemptor is rejected just before a preemption, and gets its room soon after it."""
@@ -25,7 +25,7 @@ def preemptors_in(stops: Iterable[Stop]) -> frozenset[str]:
     return frozenset(stop.preemptor for stop in stops if stop.preemptor)
 
 
-def find_preemptor(cluster: Cluster, state: State, names: Sequence[str], position: int) -> str | None:
+def find_preemptor(cluster: ClusterView, state: State, names: Sequence[str], position: int) -> str | None:
     """Return the subject of the job that a sign at `position` names by subjects or uids; None if unknown."""
     subject = next(_subjects_named(cluster, state, names, position), None)
     if subject is None:
@@ -37,7 +37,7 @@ def find_preemptor(cluster: Cluster, state: State, names: Sequence[str], positio
     )
 
 
-def nominated_preemptor(cluster: Cluster, stop: Stop, until: int) -> str | None:
+def nominated_preemptor(cluster: ClusterView, stop: Stop, until: int) -> str | None:
     """Return the only job that was nominated to the node of a preemption, whose Event can be missing."""
     first = max(cluster.log.position_before_start() + 1, stop.position - _NEAR_EVENTS)
     jobs = set()
@@ -49,7 +49,7 @@ def nominated_preemptor(cluster: Cluster, stop: Stop, until: int) -> str | None:
     return jobs.pop() if len(jobs) == 1 else None
 
 
-def _subjects_named(cluster: Cluster, state: State, names: Sequence[str], position: int) -> Iterator[str]:
+def _subjects_named(cluster: ClusterView, state: State, names: Sequence[str], position: int) -> Iterator[str]:
     """Yield the named objects. The cheapest search is the first."""
     yield from (name for name in names if "/" in name)
     yield from filter(None, map(_subjects_by_uid(state).get, names))
@@ -88,7 +88,7 @@ def _subjects_by_uid(state: State) -> dict[str, str]:
     return read | {record.uid: record.subject for record in records}
 
 
-def logged_job_of(cluster: Cluster, subject: str, until: int) -> str | None:
+def logged_job_of(cluster: ClusterView, subject: str, until: int) -> str | None:
     """Return the job that made an object or its Pods, else its gang or itself; None if the log lacks it."""
     for stored in cluster.log.history(subject, until=until, newest_first=True):
         if not stored.type.endswith(("Added", "ObjectObserved")):

@@ -33,7 +33,7 @@ from ganger.interpreting.workloads.reporters.disruptions import DEACTIVATED
 from ganger.interpreting.workloads.reporters.kubelet import HOOK
 from ganger.store.chain import StoredEvent
 from ganger.store.log import PAGE
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 # What Kueue did with a job: when it got quota, when it was evicted, and by which job.
 #
@@ -60,7 +60,7 @@ _PREEMPTION_CLAUSES: Final = {
 class DeclaredKinds:
     """Looks up the reader of a kind. Without a `cluster`, only the built-in kinds have one."""
 
-    def __init__(self, cluster: Cluster | None) -> None:
+    def __init__(self, cluster: ClusterView | None) -> None:
         self._cluster = cluster
 
     def reader_at(self, position: int, kind: str) -> JobReader | None:
@@ -122,7 +122,7 @@ class AdmissionDescriber:
     It needs a `cluster` to name preemptors.
     """
 
-    def __init__(self, cluster: Cluster | None) -> None:
+    def __init__(self, cluster: ClusterView | None) -> None:
         self._cluster = cluster
         self._conditions: dict[str, dict[str, _Condition]] = {}
 
@@ -271,7 +271,7 @@ class ObservedChangeDescriber:
     """
 
     def __init__(
-        self, subject: str, cluster: Cluster | None = None, sees: Callable[[str], bool] = always_visible
+        self, subject: str, cluster: ClusterView | None = None, sees: Callable[[str], bool] = always_visible
     ) -> None:
         self._asked = Ref.parse(subject)
         self._audience = Audience(self._asked.namespace, sees)

@@ -14,7 +14,7 @@ from ganger.domain.state.stored_manifests import creation_time_or
 from ganger.interpreting.findings.edits import Manifest
 from ganger.store.chain import StoredEvent
 from ganger.store.log import NODE_EVENTS, EventLog
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.listed_cluster import ListedCluster
 
 WEEK_US: Final = 7 * 24 * 3600 * SECOND
@@ -29,7 +29,7 @@ class Version(NamedTuple):
     manifest: Manifest | None
 
 
-def is_dump(cluster: Cluster, state: State) -> bool:
+def is_dump(cluster: ClusterView, state: State) -> bool:
     """Return True if the log only lists the objects of one moment, from a file or an API server."""
     source = None if state.observed is None else state.observed.source
     return source == "objects" or (source == "api" and isinstance(cluster.original, ListedCluster))

@@ -17,7 +17,7 @@ from ganger.history.times.moments import parse_time_us
 from ganger.history.times.present import present_time
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -42,7 +42,7 @@ class SelectedPeriod:
     until_us: int
 
 
-def parse_period(cluster: Cluster, wanted: EventSelection) -> SelectedPeriod:
+def parse_period(cluster: ClusterView, wanted: EventSelection) -> SelectedPeriod:
     log = cluster.log
     start = log.head_before_start()
     head = log.head()
@@ -69,7 +69,7 @@ def parse_period(cluster: Cluster, wanted: EventSelection) -> SelectedPeriod:
     )
 
 
-def parse_time_field(cluster: Cluster, field: str, text: str) -> int:
+def parse_time_field(cluster: ClusterView, field: str, text: str) -> int:
     """Return the time of a position, a time or an age, in microseconds. Raises BadRequest or Expired."""
     try:
         return parse_time_us(cluster, text)
@@ -81,13 +81,18 @@ def invalid_value_error(field: str, value: str, rule: str) -> BadRequest:
     return BadRequest(f"{field}: Invalid value: {json.dumps(value)}: {rule}")
 
 
-def describe_log_start(cluster: Cluster) -> str:
+def describe_log_start(cluster: ClusterView) -> str:
     start = cluster.log.head_before_start()
     return f"the log begins after position {start.position}, at {rfc3339(start.at)}"
 
 
 def select_decisions(
-    cluster: Cluster, wanted: EventSelection, *, after: int, before: int | None, subject: str | None = None
+    cluster: ClusterView,
+    wanted: EventSelection,
+    *,
+    after: int,
+    before: int | None,
+    subject: str | None = None,
 ) -> Iterator[StoredEvent]:
     """Return ganger's attempts and advice between two exclusive positions, the newest first.
 
@@ -121,14 +126,14 @@ def require_schedulable(ref: Ref) -> None:
         raise invalid_value_error("object", ref.subject, rule)
 
 
-def object_event_positions(cluster: Cluster, ref: Ref, after: int, last: int) -> list[int]:
+def object_event_positions(cluster: ClusterView, ref: Ref, after: int, last: int) -> list[int]:
     """Return the positions of the `object_events` in (`after`, `last`], each once, the oldest first."""
     return sorted(
         {each.position for each in object_events(cluster, ref, after=after) if each.position <= last}
     )
 
 
-def object_events(cluster: Cluster, ref: Ref, *, after: int = 0) -> Iterator[StoredEvent]:
+def object_events(cluster: ClusterView, ref: Ref, *, after: int = 0) -> Iterator[StoredEvent]:
     """Yield the history of an object or a job, in no order. A group also has the attempts of its tree.
 
     The groups below a CompositePodGroup are only read if another scheduler may have judged them.

@@ -51,7 +51,7 @@ from ganger.interpreting.workloads.stops.pod_names import PodNames
 from ganger.interpreting.workloads.stops.signs import POD_COLLECTOR, SubjectSign, signs_in, signs_in_object
 from ganger.store.chain import StoredEvent
 from ganger.store.skipped_damage import skipped_events
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import records_of
 
 _GROUP_KINDS: Final = (POD_GROUP.name, COMPOSITE_POD_GROUP.name)
@@ -90,7 +90,7 @@ class SettledStops(NamedTuple):
 
 
 def read_settled_stops(
-    cluster: Cluster, state: State, job: Ref, known: SettledStops | None
+    cluster: ClusterView, state: State, job: Ref, known: SettledStops | None
 ) -> SettledStops | JobStops:
     """Return `known` if it holds for `state`, and else read the stops. JobStops may change in any way."""
     reader = _StopReader(cluster, state, view_of_run(cluster, state, job))
@@ -100,7 +100,7 @@ def read_settled_stops(
     return reader.as_settled(stops) or stops
 
 
-def stops_of_job(cluster: Cluster, state: State, job: Ref) -> JobStops:
+def stops_of_job(cluster: ClusterView, state: State, job: Ref) -> JobStops:
     """Return the stops of the newest job, group or Pod with this name, up to `state`. It may be deleted."""
     view = view_of_run(cluster, state, job)
     known = _stops_by_job(state)
@@ -112,7 +112,7 @@ def stops_of_job(cluster: Cluster, state: State, job: Ref) -> JobStops:
     return stops
 
 
-def life_of_job(cluster: Cluster, state: State, job: Ref) -> tuple[JobLife, JobStops]:
+def life_of_job(cluster: ClusterView, state: State, job: Ref) -> tuple[JobLife, JobStops]:
     """Return the life of the job of `stops_of_job`, with these stops. It reads the events of all its Pods."""
     return _StopReader(cluster, state, view_of_run(cluster, state, job)).read_life()
 
@@ -122,7 +122,7 @@ def _stops_by_job(_: State) -> dict[Ref, JobStops]:
     return {}
 
 
-def view_of_run(cluster: Cluster, state: State, job: Ref) -> JobView:
+def view_of_run(cluster: ClusterView, state: State, job: Ref) -> JobView:
     """Return the view of a job. A job's only gang stands for the job, and a CronJob for its newest Job."""
     if job.kind in (POD.name, *_GROUP_KINDS) and job.key not in records_of(state, job.kind):
         return JobView(job)
@@ -141,7 +141,7 @@ def _creation_time(part: JobPart) -> int:
 class OwnPodNames:
     """The names that a job's Pods can have, and the Pods of no other job in the State."""
 
-    def __init__(self, cluster: Cluster, state: State, job: JobView) -> None:
+    def __init__(self, cluster: ClusterView, state: State, job: JobView) -> None:
         self._cluster = cluster
         self._state = state
         self._job = job
@@ -167,7 +167,7 @@ class OwnPodNames:
 
 
 class _StopReader:
-    def __init__(self, cluster: Cluster, state: State, job: JobView) -> None:
+    def __init__(self, cluster: ClusterView, state: State, job: JobView) -> None:
         self._cluster = cluster
         self._state = state
         self._job = job

@@ -34,7 +34,7 @@ from ganger.store.chain import StoredEvent
 from ganger.store.errors import DamagedEvent
 from ganger.store.log import MAX_POSITION
 from ganger.store.skipped_damage import skip_or_raise, skipping_damage
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import record_of
 from ganger.worker.past_totals import TotalsBetween
 
@@ -145,7 +145,7 @@ class _Span(NamedTuple):
 
 @skipping_damage()
 def build_timeline(
-    cluster: Cluster,
+    cluster: ClusterView,
     since: Moment | None = None,
     until: Moment | None = None,
     *,
@@ -197,7 +197,7 @@ def build_timeline(
     )
 
 
-def sample_cluster_at_times(cluster: Cluster, times: Sequence[int], step: int) -> list[TimelineMoment]:
+def sample_cluster_at_times(cluster: ClusterView, times: Sequence[int], step: int) -> list[TimelineMoment]:
     """Return the cluster's usage at each of the ascending `times`. Multiples of `step` use a cache."""
     with cluster.lock:
         cluster.refresh()
@@ -209,7 +209,7 @@ def sample_cluster_at_times(cluster: Cluster, times: Sequence[int], step: int) -
     return _build_timeline_samples(times, past + since_head)
 
 
-def cache_first_moment(cluster: Cluster) -> None:
+def cache_first_moment(cluster: ClusterView) -> None:
     """Store the totals at the log's start, which the chart of the whole log needs besides round times."""
     head = cluster.log.head()
     start = log_start_time(cluster.log)
@@ -221,7 +221,7 @@ def cache_first_moment(cluster: Cluster) -> None:
 # The time of an answer
 
 
-def resolve_logged_kind_and_key(cluster: Cluster, kind: Kind, key: str) -> tuple[Kind, str]:
+def resolve_logged_kind_and_key(cluster: ClusterView, kind: Kind, key: str) -> tuple[Kind, str]:
     """Return the kind and key under which the log has an object; a gang may be a CompositePodGroup.
 
     Raises NotFound if it never existed.
@@ -234,19 +234,19 @@ def resolve_logged_kind_and_key(cluster: Cluster, kind: Kind, key: str) -> tuple
 
 
 def lifetime_bounds(
-    cluster: Cluster, kind: Kind, key: str, since: Moment | None, until: Moment | None
+    cluster: ClusterView, kind: Kind, key: str, since: Moment | None, until: Moment | None
 ) -> tuple[Moment, Moment | None]:
     """Default `since` and `until` to the first and last event of the object that has the name at `until`."""
     span = span_of_name(cluster, Ref.parse(f"{kind.name}/{key}"), None if until is None else until.position)
     return since or _first_moment(cluster, kind, key, span), until or last_moment(cluster, kind, key, span)
 
 
-def _first_moment(cluster: Cluster, kind: Kind, key: str, span: NameSpan) -> Moment:
+def _first_moment(cluster: ClusterView, kind: Kind, key: str, span: NameSpan) -> Moment:
     (first,) = cluster.log.history(f"{kind.name}/{key}", after=span.after, limit=1)
     return _moment_with_state(cluster, first)
 
 
-def last_moment(cluster: Cluster, kind: Kind, key: str, span: NameSpan) -> Moment | None:
+def last_moment(cluster: ClusterView, kind: Kind, key: str, span: NameSpan) -> Moment | None:
     """Return the moment of an object's last event; None if it still waits."""
     with cluster.lock:
         cluster.refresh()
@@ -258,14 +258,14 @@ def last_moment(cluster: Cluster, kind: Kind, key: str, span: NameSpan) -> Momen
     return _moment_with_state(cluster, last)
 
 
-def _moment_with_state(cluster: Cluster, event: StoredEvent) -> Moment:
+def _moment_with_state(cluster: ClusterView, event: StoredEvent) -> Moment:
     """Events before the start of a pruned log are carried: the log has no State for them."""
     base = cluster.log.head_before_start()
     return max(Moment(base.position, base.at), Moment(event.position, event.at))
 
 
 def _bounds_of_job(
-    cluster: Cluster, job: Ref, member: tuple[Kind, str], since: Moment | None, until: Moment | None
+    cluster: ClusterView, job: Ref, member: tuple[Kind, str], since: Moment | None, until: Moment | None
 ) -> tuple[Moment, Moment | None]:
     """Return the `lifetime_bounds` of a member, with defaults that span the newest job of this name."""
     first, last = lifetime_bounds(cluster, *member, since, until)
@@ -280,7 +280,7 @@ def _bounds_of_job(
     return since or min([first, *moments]), last
 
 
-def _resolve_time_range(cluster: Cluster, since: Moment | None, until: Moment | None) -> _Span:
+def _resolve_time_range(cluster: ClusterView, since: Moment | None, until: Moment | None) -> _Span:
     past = None
     if until is None:
         with cluster.lock:
@@ -350,7 +350,7 @@ def resource_amounts_in(totals: Totals, also: Container[str]) -> dict[str, Resou
 
 
 def _position_and_totals_at_times(
-    cluster: Cluster, times: Sequence[int], end: Moment, step: int
+    cluster: ClusterView, times: Sequence[int], end: Moment, step: int
 ) -> Iterator[tuple[int, Totals]]:
     """Yield the log position and the cluster's resource totals at each of `times`, before `end`."""
     if not times:
@@ -372,7 +372,7 @@ def _position_and_totals_at_times(
 class _TotalsReplayer:
     """Computes resource totals at ascending times by replaying the log. `new` has results to cache."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: ClusterView) -> None:
         self._cluster = cluster
         self._state: State | None = None
         self._last: TotalsBetween | None = None
@@ -450,13 +450,13 @@ class GangTimeline(NamedTuple):
     window: TimeWindow
 
 
-def window_from_log_start_to_now(cluster: Cluster) -> TimeWindow:
+def window_from_log_start_to_now(cluster: ClusterView) -> TimeWindow:
     now = max(present_time(cluster), cluster.log.head().at)
     begins = log_start_time(cluster.log)
     return TimeWindow(now if begins is None else begins, now)
 
 
-def chart_window_of_log(cluster: Cluster, possible: TimeWindow) -> TimeWindow:
+def chart_window_of_log(cluster: ClusterView, possible: TimeWindow) -> TimeWindow:
     """Return a chart's time window for the whole log, with a small margin after the last event.
 
     `possible` limits the window; get it from `window_from_log_start_to_now`.

@@ -36,7 +36,7 @@ from ganger.interpreting.describing.figures.rivals import Holder, Overtaker
 from ganger.interpreting.workloads.jobs.owners import owning_job_of
 from ganger.interpreting.workloads.lives.pod_life import PodLife
 from ganger.store.log import ATTEMPT, PLACEMENT, EventLog
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import manifest_in
 lazy from ganger.history.declared_waits import declared_wait_start
 
@@ -125,7 +125,7 @@ class WaitSummary(NamedTuple):
 
 
 def summarize_wait(
-    cluster: Cluster, state: State, record: Pod | Group, *, has_nodes: bool = False
+    cluster: ClusterView, state: State, record: Pod | Group, *, has_nodes: bool = False
 ) -> WaitSummary:
     """Return since when a Pod or group waits, who uses the resource it lacks, and who overtook it.
 
@@ -162,7 +162,7 @@ def summarize_wait(
     )
 
 
-def with_wait_of_declaring_job(cluster: Cluster, state: State, record: Pod | Group, since: int) -> int:
+def with_wait_of_declaring_job(cluster: ClusterView, state: State, record: Pod | Group, since: int) -> int:
     """Return `since`, or an earlier time if this is a gang's first wait, and its job has waited before."""
     if state.observed is None or not isinstance(record, Group) or since > record.created_us:
         return since
@@ -170,7 +170,7 @@ def with_wait_of_declaring_job(cluster: Cluster, state: State, record: Pod | Gro
 
 
 def overtakers_among(
-    cluster: Cluster, state: State, waiting: Pod | Group, later: Sequence[Occupants]
+    cluster: ClusterView, state: State, waiting: Pod | Group, later: Sequence[Occupants]
 ) -> Sequence[Occupants]:
     """Return those of `later` whose job arrived later, started in the present wait, and is no preemptor."""
     entity = _entity_of(state, waiting)
@@ -208,7 +208,7 @@ def _newest_start_sort_key(each: Occupants) -> tuple[int, str]:
     return -each.started, each.subject
 
 
-def _group_by_workload(cluster: Cluster, occupants: Sequence[Occupants]) -> list[_WorkloadPods]:
+def _group_by_workload(cluster: ClusterView, occupants: Sequence[Occupants]) -> list[_WorkloadPods]:
     """Merge the gangs and Pods that belong to the same workload, preserving their order."""
     manifests = cluster.manifests_at({each.manifest for each in occupants[:_MAX_MANIFESTS]})
     together: dict[str, _WorkloadPods] = {}
@@ -282,7 +282,7 @@ class _Candidate(NamedTuple):
 
 
 def deleted_overtakers(
-    cluster: Cluster, wait: WaitInState, contention: Contention
+    cluster: ClusterView, wait: WaitInState, contention: Contention
 ) -> tuple[list[Occupants], bool]:
     """Return the deleted jobs that came later but started first, and whether there may be more."""
     read = _bindings_by_other_scheduler if cluster.state.is_observe_only else _bindings_by_ganger

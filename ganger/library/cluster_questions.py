@@ -27,7 +27,7 @@ from ganger.questions.moments import parse_moment_option
 from ganger.questions.notes import collect_notes
 from ganger.questions.settings import DEFAULT_CLUSTER, DEFAULT_NAMESPACE, DEFAULT_STORE, Settings
 from ganger.questions.targets import NameQuery, PeriodQuery, parse_named_targets
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 lazy from ganger.audit.all_periods.items import PeriodPage
 lazy from ganger.audit.all_periods.pages import PeriodFilter
 lazy from ganger.audit.rejection_items import RejectionCounts, RejectionPage
@@ -341,7 +341,7 @@ class ClusterQuestions(NamesRightForm, ABC):
             return list(steps)
 
     @abstractmethod
-    def _open_for_question(self) -> AbstractContextManager[Cluster]:
+    def _open_for_question(self) -> AbstractContextManager[ClusterView]:
         """Return a context with the cluster as it is now."""
 
     @abstractmethod

@@ -19,7 +19,7 @@ from ganger.questions.settings import Settings
 from ganger.questions.source import CachedSource, open_source
 from ganger.questions.targets import NameQuery, scope_cluster_read_to_target
 from ganger.sources.api_server.opening import needs_kind_discovery
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 
 class OpenedCluster(ClusterQuestions, NotASequence):
@@ -57,7 +57,7 @@ class OpenedCluster(ClusterQuestions, NotASequence):
             return copy_state(cluster.state)
 
     @contextmanager
-    def _open_for_question(self) -> Iterator[Cluster]:
+    def _open_for_question(self) -> Iterator[ClusterView]:
         if not self._finalizer.alive:
             raise CannotDo("the cluster is closed: call ganger.open again")
         with self._source.locked_backend(self._settings) as (cluster, _):

@@ -46,7 +46,7 @@ from ganger.plan.recorded_jobs import (
 from ganger.plan.recorded_workloads import RecordedWorkload, RecordedWorkloads
 from ganger.report.rows import JobRow
 from ganger.report.tracker import JobTracker
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.folded_log import first_state
 
 _OMITTED_GROUP_FIELDS: Final = (FOLLOWERS, "parentCompositePodGroupName", "resourceClaims")
@@ -54,7 +54,7 @@ _QUEUE_SYSTEMS: Final = {"kueue.x-k8s.io": "Kueue", "volcano.sh": "Volcano", "ru
 """The names of queueing systems, by the suffix of their API groups."""
 
 
-def read_load_from_store(cluster: Cluster, since: Moment | None, until: Moment | None) -> Load:
+def read_load_from_store(cluster: ClusterView, since: Moment | None, until: Moment | None) -> Load:
     """Build a load of the jobs that ran or waited at `since`, or were submitted up to `until`."""
     state = first_state(cluster.log) if since is None else cluster.state_at(since.position)
     reading = LoadBuilder(cluster, state, None if until is None else until.now)
@@ -69,7 +69,7 @@ def read_load_from_store(cluster: Cluster, since: Moment | None, until: Moment |
 class LoadBuilder:
     """Builds the nodes and jobs to simulate from log events. Jobs submitted after `until` are ignored."""
 
-    def __init__(self, cluster: Cluster, state: State, until: int | None) -> None:
+    def __init__(self, cluster: ClusterView, state: State, until: int | None) -> None:
         self._cluster, self._state = cluster, state
         self._until = LATEST if until is None else until
         self._tracker, self._templates = JobTracker(cluster, state, counts_stops=False), TemplateIndex()
@@ -360,7 +360,7 @@ class RecordedNodes:
         if len(daemons) >= len(self._most_daemons.get(node, ())):
             self._most_daemons[node] = tuple(daemons.values())
 
-    def build_nodes(self, cluster: Cluster, begin: int, last: int) -> tuple[LoadNode, ...]:
+    def build_nodes(self, cluster: ClusterView, begin: int, last: int) -> tuple[LoadNode, ...]:
         """Return the nodes with their changes up to time `last`. Those older than `begin` start at once."""
         kept = {name: [x for x in versions if x.at <= last] for name, versions in self._versions.items()}
         found = cluster.manifests_at([x.position for versions in kept.values() for x in versions if x.facts])

@@ -41,8 +41,9 @@ from ganger.domain.state.state import State
 from ganger.store.fair_lock import FairLock
 from ganger.worker.batch import Batch
 from ganger.worker.clocks import Clock
-from ganger.worker.cluster import random_uid
-from ganger.worker.cycle_worker import VIRTUAL_TIME_LIMITS, Limits, Listener, Worker, earliest_time
+from ganger.worker.cluster_view import random_uid
+from ganger.worker.current_state import Listener
+from ganger.worker.cycle_worker import VIRTUAL_TIME_LIMITS, Limits, Worker, earliest_time
 
 
 class UnloggedCluster:
@@ -55,7 +56,6 @@ class UnloggedCluster:
 
     def __init__(self, clock: Clock, new_uid: Callable[[], str] = random_uid) -> None:
         self.state, self.clock, self.lock, self.jumps = State(), clock, FairLock(), 0
-        self.write_turn = FairLock()
         self.manifests: dict[int, msgspec.Raw] = {}
         self.before_fold: Callable[[Sequence[Payload]], None] | None = None
         self._listeners: list[Listener] = []
@@ -76,8 +76,9 @@ class UnloggedCluster:
     def refresh(self) -> list[Event]:
         return []
 
-    def write_in_turn(self, write: Callable[[], bool]) -> bool:
-        return write()
+    def append_changes(self, act: Callable[[Batch], int | None], **_: object) -> list[Event]:
+        act(batch := self.new_batch())
+        return self.append(batch.payloads) if batch.payloads else []
 
     def manifest_at(self, position: int) -> dict[str, Any]:
         manifest: dict[str, Any] = msgspec.json.decode(self.manifests[position])
@@ -93,8 +94,8 @@ class UnloggedCluster:
             listener(state, events)
         return events
 
-    def commit(self, decision: Decision, **_: object) -> list[Event]:
-        return self.append(decision.payloads)
+    def commit(self, decision: Decision, then: Iterable[Decision] = (), **_: object) -> list[Event]:
+        return self.append(decision.payloads) + self.commit_run(then)
 
     def commit_run(self, decisions: Iterable[Decision], **_: object) -> list[Event]:
         return [event for decision in decisions for event in self.append(decision.payloads)]

@@ -25,7 +25,7 @@ from ganger.history.times.decisions import end_of_decision
 from ganger.history.times.present import clock_time
 from ganger.store.chain import StoredEvent
 from ganger.store.skipped_damage import skipping_damage
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 lazy from ganger.audit.story.items import StoryPage
 lazy from ganger.audit.story.story import build_story_page
 
@@ -55,7 +55,7 @@ class EventPage(NamedTuple):
 
 
 @skipping_damage()
-def read_event_page(cluster: Cluster, ref: Ref, question: HistoryQuestion) -> EventPage:
+def read_event_page(cluster: ClusterView, ref: Ref, question: HistoryQuestion) -> EventPage:
     """Return the stored events of an object or a job. Raises BadRequest, Expired or NotFound."""
     excerpt = _select_excerpt(cluster, ref, question)
     items, following = page_of_events(excerpt, question)
@@ -69,7 +69,7 @@ def read_event_page(cluster: Cluster, ref: Ref, question: HistoryQuestion) -> Ev
 
 @skipping_damage()
 def read_entry_page(
-    cluster: Cluster,
+    cluster: ClusterView,
     ref: Ref,
     question: HistoryQuestion,
     *,
@@ -93,7 +93,7 @@ def read_entry_page(
 
 @skipping_damage()
 def read_story_page(
-    cluster: Cluster, ref: Ref, question: HistoryQuestion, *, sees: Callable[[str], bool] = always_visible
+    cluster: ClusterView, ref: Ref, question: HistoryQuestion, *, sees: Callable[[str], bool] = always_visible
 ) -> StoryPage:
     """Return the waits and runs of a job, with their causes. Raises like `read_event_page`."""
     excerpt = _select_excerpt(cluster, ref, question).require_existing()
@@ -119,7 +119,7 @@ def read_story_page(
     return replace(story, notes=notes)
 
 
-def _select_excerpt(cluster: Cluster, ref: Ref, question: HistoryQuestion) -> Excerpt:
+def _select_excerpt(cluster: ClusterView, ref: Ref, question: HistoryQuestion) -> Excerpt:
     since = _parse_bound(cluster, "since", question.since)
     until = _parse_bound(cluster, "until", question.until)
     if until is not None and _is_in_future(cluster, until):
@@ -151,7 +151,7 @@ def _only(position: int) -> PageRequest:
     return PageRequest(after=position - 1, before=position + 1)
 
 
-def _parse_bound(cluster: Cluster, field: str, text: str | None) -> ExcerptBound | None:
+def _parse_bound(cluster: ClusterView, field: str, text: str | None) -> ExcerptBound | None:
     if text is None:
         return None
     at = parse_time_field(cluster, field, text)
@@ -160,7 +160,7 @@ def _parse_bound(cluster: Cluster, field: str, text: str | None) -> ExcerptBound
     return ExcerptBound(at, position)
 
 
-def _is_in_future(cluster: Cluster, bound: ExcerptBound) -> bool:
+def _is_in_future(cluster: ClusterView, bound: ExcerptBound) -> bool:
     """Whether a bound is later than both the clock and the log, which virtual time can put ahead of it."""
     return bound.at > max(clock_time(cluster), cluster.log.head().at)
 

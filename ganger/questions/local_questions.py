@@ -10,7 +10,7 @@ from ganger.questions.named_objects import Purpose, ResolvedName, resolve_histor
 from ganger.questions.notes import progress_bar
 from ganger.questions.targets import NameQuery, PeriodQuery
 from ganger.store.skipped_damage import skipping_damage
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 lazy from ganger.audit.all_periods.items import PeriodPage
 lazy from ganger.audit.all_periods.pages import PeriodFilter, list_periods
 lazy from ganger.audit.all_periods.shared_list import SharedPeriodList
@@ -64,11 +64,11 @@ class LocalQuestions:
     `at` is a moment as the user wrote it, or None for now. Each answer names the damage that it has skipped.
     """
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: ClusterView) -> None:
         self.cluster = cluster
 
     @property
-    def source(self) -> Cluster:
+    def source(self) -> ClusterView:
         return self.cluster
 
     @skipping_damage()

@@ -21,7 +21,7 @@ from ganger.questions.errors import InvalidOption
 from ganger.questions.notes import print_note_once
 lazy from ganger.history.times import moments
 lazy from ganger.history.times.moments import Moment, human_time_to_rfc3339
-lazy from ganger.worker.cluster import Cluster
+lazy from ganger.worker.cluster_view import ClusterView
 lazy from ganger.worker.listed_cluster import ListedCluster
 
 MOMENT_FORMS_TEXT = (
@@ -50,7 +50,7 @@ def normalize_moment(text: str) -> str:
 
 
 def parse_moment_option(
-    cluster: Cluster, text: str | None, option: str = "--at", *, may_precede: bool = False
+    cluster: ClusterView, text: str | None, option: str = "--at", *, may_precede: bool = False
 ) -> Moment | None:
     """Resolve an option's text to a log position and time; None if the option was not given.
 
@@ -70,14 +70,14 @@ def parse_moment_option(
         raise Expired(f"{error}; a running or saved cluster shows one point in time: {way}") from None
 
 
-def parse_time_option(cluster: Cluster, text: str | None, option: str) -> int | None:
+def parse_time_option(cluster: ClusterView, text: str | None, option: str) -> int | None:
     """Like `parse_moment_option`, but return only the time in microseconds, even outside the log."""
     text = resolve_local_time(cluster, text, option)
     with _reraise_as_usage_error(text, option):
         return None if text is None else moments.parse_time_us(cluster, text)
 
 
-def resolve_local_time(cluster: Cluster, text: str | None, option: str) -> str | None:
+def resolve_local_time(cluster: ClusterView, text: str | None, option: str) -> str | None:
     """Convert a time such as `10:15` to RFC 3339 by the cluster's clock, and echo it. Other text stays."""
     if text is None or not is_day_or_clock_time(text):
         return text

@@ -44,7 +44,7 @@ lazy from ganger.interpreting.describing.stop_words import describe_last_evictio
 lazy from ganger.interpreting.workloads.gang_systems.registry import adapter_for_kind
 lazy from ganger.interpreting.workloads.jobs.owners import owning_job_of
 lazy from ganger.why.case.past_cluster import PastCluster
-lazy from ganger.worker.cluster import Cluster
+lazy from ganger.worker.cluster_view import ClusterView
 
 
 class Purpose(StrEnum):
@@ -90,7 +90,7 @@ class ResolvedName(msgspec.Struct, frozen=True):
 
 
 def resolve_name(
-    cluster: Cluster, target: NameQuery, purpose: Purpose, at: Moment | None = None
+    cluster: ClusterView, target: NameQuery, purpose: Purpose, at: Moment | None = None
 ) -> ResolvedName:
     """Return what the user has named, now or as of `at`, and print its notes. Raises NotFound, WrongUse."""
 
@@ -104,7 +104,7 @@ def resolve_name(
     return resolved
 
 
-def resolve_history_target(cluster: Cluster, target: NameQuery, at: Moment | None = None) -> Ref:
+def resolve_history_target(cluster: ClusterView, target: NameQuery, at: Moment | None = None) -> Ref:
     """Return the job or the object whose history the user has named. Raises NotFound, WrongUse."""
     return resolve_name(cluster, target, Purpose.HISTORY, at).ref
 
@@ -112,7 +112,7 @@ def resolve_history_target(cluster: Cluster, target: NameQuery, at: Moment | Non
 class NameResolver:
     """Resolves names in one cluster, also those of deleted objects."""
 
-    def __init__(self, cluster: Cluster, purpose: Purpose, load_state: Callable[[], State]) -> None:
+    def __init__(self, cluster: ClusterView, purpose: Purpose, load_state: Callable[[], State]) -> None:
         self._cluster = cluster
         self._purpose = purpose
         self._load_state = load_state
@@ -318,7 +318,7 @@ def is_well_known_kind(word: str) -> bool:
     return bool(find_stored_kind(word) or is_workload_kind(word) or find_recorded_kind(word))
 
 
-def require_objects_exist(cluster: Cluster, targets: Iterable[NamedObject]) -> list[tuple[Kind, str]]:
+def require_objects_exist(cluster: ClusterView, targets: Iterable[NamedObject]) -> list[tuple[Kind, str]]:
     """Return each target's kind and key. Raises NotFound, with a hint if it is in another namespace."""
     found = [(target.kind, target.key) for target in targets]
     for kind, key in found:

@@ -4,11 +4,11 @@ from ganger.domain.kube.kinds import POD
 from ganger.history.timeline import Timeline, build_timeline
 from ganger.history.times.moments import Moment
 from ganger.questions.named_objects import ResolvedName
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 
 def build_timeline_of(
-    cluster: Cluster,
+    cluster: ClusterView,
     named: ResolvedName | None,
     since: Moment | None,
     until: Moment | None,

@@ -29,6 +29,7 @@ from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.store.files.compression import is_exported_log, open_archive, read_lines
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.folded_log import SMALL_CLUSTER_SIZE
 from ganger.worker.listed_cluster import ListedCluster
 lazy from ganger.advising.unread_objects import find_unread_nodes
@@ -46,7 +47,7 @@ _SMALL_FILE_BYTES = 1 << 20
 @contextmanager
 def open_saved_or_running_cluster(
     observed: ObservedCluster, declarations: Sequence[JobKind] | None = None
-) -> Iterator[Cluster]:
+) -> Iterator[ClusterView]:
     """Read a cluster from files or an API server, print a summary of what was read, and yield it."""
     with ExitStack() as opened:
         paths = _rereadable_paths(observed, opened)
@@ -66,13 +67,13 @@ def _rereadable_paths(observed: ObservedCluster, opened: ExitStack) -> list[tupl
     return [(file, opened.enter_context(rereadable_path(file, folders=True))) for file in observed.files]
 
 
-def _cluster_from_export(path: Path, opened: ExitStack) -> Cluster:
+def _cluster_from_export(path: Path, opened: ExitStack) -> ClusterView:
     """Import an exported log into a temporary store. The cluster's clock is at the last event."""
     store = _temporary_store(opened)
     with progress_bar("reading") as bar, open_archive(path, "r") as source:
         validate_log(ArchivedLog(path), bar)
         head = import_log(store, DEFAULT_CLUSTER, read_lines(source), progress=bar)
-    cluster = Cluster.open(store, DEFAULT_CLUSTER, clock=VirtualClock(0))
+    cluster = ClusterView.open(store, DEFAULT_CLUSTER, clock=VirtualClock(0))
     cluster.clock = VirtualClock(cluster.state.at)
     print_note(f"read an exported log up to position {head.position}; it ends at {rfc3339(cluster.state.at)}")
     return cluster
@@ -83,7 +84,7 @@ def _cluster_from_sources(
     paths: Sequence[tuple[Path, Path]],
     declarations: Sequence[JobKind],
     opened: ExitStack,
-) -> Cluster:
+) -> ClusterView:
     """Read files or an API server into a temporary cluster. The raw objects are freed on return."""
     with (
         progress_bar("reading") if _is_slow_to_read(observed) else nullcontext(ProgressBar()) as bar,
@@ -129,7 +130,7 @@ def _gc_disabled() -> Iterator[None]:
 @contextmanager
 def open_cluster_for_diff(
     first: ObservedCluster, second: ObservedCluster, declarations: Sequence[JobKind]
-) -> Iterator[tuple[Cluster, LogMoment, LogMoment]]:
+) -> Iterator[tuple[ClusterView, LogMoment, LogMoment]]:
     """Load two cluster snapshots into one temporary log; yield the cluster and each snapshot's position.
 
     Raises CannotDo if an input is a log of changes instead of a snapshot.
@@ -154,7 +155,7 @@ def open_cluster_for_diff(
 
 
 @contextmanager
-def _temporary_cluster(clock: VirtualClock, *, in_memory: bool = False) -> Iterator[Cluster]:
+def _temporary_cluster(clock: VirtualClock, *, in_memory: bool = False) -> Iterator[Cluster | ListedCluster]:
     with ExitStack() as opened:
         new_store = partial(_temporary_store, opened)
         cluster = (
@@ -240,7 +241,7 @@ def print_read_summary(
         print_note(f"could not read {len(unread) - _MAX_UNREAD_NOTES} more objects")
 
 
-def missing_data_notes(cluster: Cluster) -> list[str]:
+def missing_data_notes(cluster: ClusterView) -> list[str]:
     """Return sentences on the data that could not be read of a cluster, such as its Nodes."""
     state = cluster.state
     missing = (

@@ -13,17 +13,17 @@ from ganger.replay.replay import Replay
 from ganger.replay.sources import StoredLog
 from ganger.replay.steps import MODEL_NOTE, Family, Step, replay_steps
 from ganger.store.snapshots import Snapshots
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.listed_cluster import ListedCluster
 
 
-def require_log(cluster: Cluster) -> None:
+def require_log(cluster: ClusterView) -> None:
     if isinstance(cluster, ListedCluster):
         raise CannotDo("a saved or running cluster has no decisions to replay: open a log or a store")
 
 
 def start_replay(
-    cluster: Cluster,
+    cluster: ClusterView,
     target: NameQuery | None,
     period: PeriodQuery,
     *,

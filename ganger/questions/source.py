@@ -10,7 +10,7 @@ from typing import Final
 from ganger.questions.notes import collect_notes
 from ganger.questions.settings import Settings
 lazy from ganger.questions.open_cluster import open_stored_cluster
-lazy from ganger.worker.cluster import Cluster
+lazy from ganger.worker.cluster_view import ClusterView
 
 LIST_CACHE_TTL_S: Final = 10
 """Seconds for which a running cluster's list is reused, since questions often come in a row."""
@@ -18,7 +18,7 @@ LIST_CACHE_TTL_S: Final = 10
 
 def open_source(
     settings: Settings, *, writable: bool = False, for_the_past: bool = False
-) -> AbstractContextManager[Cluster]:
+) -> AbstractContextManager[ClusterView]:
     """Open the cluster given by `-f` or `--context`, else the stored one, read-only unless `writable`.
 
     Raises StoreMissing, and CannotDo if the stored cluster has no events.

@@ -14,7 +14,7 @@ from ganger.interpreting.describing.contention import (
 from ganger.interpreting.describing.queue_listing import QueuedEntity, QueueListing, list_queue
 from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.store.skipped_damage import skipped_events, skipping_damage
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 lazy from ganger.history.wait import overtakers_among
 lazy from ganger.queue.observed_queue import observed_queue, with_jobs_and_order_of_kueue
 
@@ -23,7 +23,7 @@ MAX_WIDE_ENTITIES: Final = 100
 
 
 @skipping_damage()
-def queue_listing_of(cluster: Cluster, state: State, now: int, *, wide: bool = False) -> QueueListing:
+def queue_listing_of(cluster: ClusterView, state: State, now: int, *, wide: bool = False) -> QueueListing:
     """Return the scheduling queue at `now` (microseconds). `wide` adds blocking and overtaking jobs."""
     listing = observed_queue(cluster, state, now) if state.is_observe_only else list_queue(state, now)
     if state.read_objects.get(KUEUE_WORKLOAD.name):
@@ -33,7 +33,7 @@ def queue_listing_of(cluster: Cluster, state: State, now: int, *, wide: bool = F
     return replace(listing, not_watched=describe_gaps_at(cluster, now)) if skipped_events() else listing
 
 
-def with_blockers_and_overtakers(cluster: Cluster, state: State, listing: QueueListing) -> QueueListing:
+def with_blockers_and_overtakers(cluster: ClusterView, state: State, listing: QueueListing) -> QueueListing:
     """Add to the first queue rows the jobs that use the needed capacity, and those that overtook them."""
     first, rest = listing.waiters[:MAX_WIDE_ENTITIES], listing.waiters[MAX_WIDE_ENTITIES:]
     return replace(
@@ -41,7 +41,7 @@ def with_blockers_and_overtakers(cluster: Cluster, state: State, listing: QueueL
     )
 
 
-def _row_with_blocking_jobs(cluster: Cluster, state: State, waiter: QueuedEntity) -> QueuedEntity:
+def _row_with_blocking_jobs(cluster: ClusterView, state: State, waiter: QueuedEntity) -> QueuedEntity:
     entity = state.queue.entities.get(waiter.entity)
     contention = None if entity is None else find_contested_resource(state, entity)
     if entity is None or contention is None:

@@ -38,7 +38,7 @@ from ganger.trial.admitted_gangs import planned_size_and_priority
 from ganger.why.case.case import Case
 from ganger.why.doors.queue import first_finding_of_queue, read_kueue_snapshot
 from ganger.why.waiting.failed_checks import CheckGuard
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 lazy from ganger.interpreting.quota import order
 lazy from ganger.interpreting.quota.stop_reasons import cluster_queue_of, workload_stop_reasons
 
@@ -53,7 +53,7 @@ class GatedGang(NamedTuple):
     said: VerdictObserved
 
 
-def gated_gangs(cluster: Cluster, state: State) -> Iterator[GatedGang]:
+def gated_gangs(cluster: ClusterView, state: State) -> Iterator[GatedGang]:
     """Yield the gangs in `state` that have no Pods because their system gates them, by name."""
     if state.observed is None:
         return
@@ -71,7 +71,7 @@ def gated_gangs(cluster: Cluster, state: State) -> Iterator[GatedGang]:
         yield GatedGang(group, system, admission if refusal is None else refusal.words)
 
 
-def observed_queue(cluster: Cluster, state: State, now: int) -> QueueListing:
+def observed_queue(cluster: ClusterView, state: State, now: int) -> QueueListing:
     """Return an observed cluster's queue at `now` (microseconds). Gated gangs without Pods are included."""
     listing = replace(list_queue(state, now), not_watched=describe_gaps_at(cluster, now) or UNSET)
     rows = list(listing.waiters)
@@ -97,7 +97,7 @@ def observed_queue(cluster: Cluster, state: State, now: int) -> QueueListing:
 
 
 def with_jobs_and_order_of_kueue(
-    cluster: Cluster, state: State, now: int, listing: QueueListing
+    cluster: ClusterView, state: State, now: int, listing: QueueListing
 ) -> QueueListing:
     """Name the job of each Workload, and number the gated ones in the order of their ClusterQueue."""
     queues = read_kueue_snapshot(Case(cluster, state, now, Ref("", "", "")))

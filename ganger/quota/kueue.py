@@ -26,10 +26,10 @@ from ganger.quota.listing import (
 )
 from ganger.why.case.case import NO_JOB, Case
 from ganger.why.case.kueue.dead_workloads import DeadWorkload, dead_workloads
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 
-def kueue_queues(cluster: Cluster, state: State, now: int) -> QueuesOfSystem:
+def kueue_queues(cluster: ClusterView, state: State, now: int) -> QueuesOfSystem:
     """List Kueue's ClusterQueues and cohorts. A cohort's totals include quota that is not lent out."""
     reading = kueue_reading(state)
     dead = dead_workloads(Case(cluster, state, now, NO_JOB))

@@ -12,7 +12,7 @@ from ganger.domain.state.state import State
 from ganger.history.gaps import asking_about_moment, describe_gaps_at
 from ganger.interpreting.workloads.read_scope import forbidden_resources
 from ganger.quota.listing import QueuesOfSystem, QuotaJob, QuotaListing, QuotaQueue
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 lazy from ganger.quota.gang_queues import kai_queues, volcano_queues
 lazy from ganger.quota.kueue import kueue_queues
 
@@ -28,7 +28,7 @@ def has_queues(state: State) -> bool:
     return any(state.read_objects.get(kind) for kind in _QUEUE_KINDS)
 
 
-def build_quota_listing(cluster: Cluster, state: State, now: int) -> QuotaListing:
+def build_quota_listing(cluster: ClusterView, state: State, now: int) -> QuotaListing:
     """Return all queues at `now` (microseconds), unredacted. `filter_listing` hides names from a user."""
     with asking_about_moment(cluster):
         systems = _queues_by_system(cluster, state, now)
@@ -72,7 +72,7 @@ def filter_listing(
     return replace(listing, queues=queues, notes=notes)
 
 
-def _queues_by_system(cluster: Cluster, state: State, now: int) -> list[QueuesOfSystem]:
+def _queues_by_system(cluster: ClusterView, state: State, now: int) -> list[QueuesOfSystem]:
     if state.observed is None:
         return []
     return [

@@ -16,7 +16,7 @@ from ganger.record.arrivals import Arrival, ListEnded, ListPart, Scope, WatchBeg
 from ganger.record.gaps import MIN_GAP_US, GapTracker
 from ganger.record.obstacles import Obstacle
 from ganger.store.skipped_damage import skipping_damage
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 PAUSE_AFTER_ERROR_US: Final = 60 * SECOND
 
@@ -33,7 +33,7 @@ log = logging.getLogger("ganger.recorder")
 class RecorderAdvice:
     """Computes what ganger would decide in a recorded cluster, once all relevant kinds are listed."""
 
-    def __init__(self, cluster: Cluster, gaps: GapTracker, unlisted: Iterable[Scope]) -> None:
+    def __init__(self, cluster: ClusterView, gaps: GapTracker, unlisted: Iterable[Scope]) -> None:
         self._adviser = Adviser(cluster)
         self._now = cluster.clock.now
         self._gaps = gaps

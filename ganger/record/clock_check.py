@@ -16,7 +16,7 @@ from ganger.store.clock_skew import JUMP_US, TOLERANCE_US, describe_clock_skew
 from ganger.store.errors import ClockWrong
 from ganger.text.ages import format_duration
 from ganger.worker.clocks import SystemClock
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 RECHECK_INTERVAL_US: Final = 5 * SECOND
 """How often the API server is asked while it disagrees or does not answer."""
@@ -32,7 +32,7 @@ class ClockCheck:
     `ask` returns the API server's time, or None if it reports none. Its ClusterError is passed on.
     """
 
-    def __init__(self, cluster: Cluster, ask: Callable[[], int | None]) -> None:
+    def __init__(self, cluster: ClusterView, ask: Callable[[], int | None]) -> None:
         self._clock = clock = cluster.clock
         self._skew = cluster.log.store.clock_skew
         self._skew.tells_jumps = False

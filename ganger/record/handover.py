@@ -14,7 +14,7 @@ from ganger.record.arrivals import Arrival
 from ganger.record.obstacles import Obstacle
 from ganger.record.writer import Reconciler
 from ganger.store.leases import UNSETTLED, acquire, read_lease_status, release
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.peers import TTL_S, Peers, new_process_name
 
 LEASE_POLL_S: Final = 0.25
@@ -76,7 +76,7 @@ def warn_of_dropped_flags(state: State, role: SchedulerRole) -> None:
             log.warning("the last scheduler of this log ran with %s, and this one runs without it", flag)
 
 
-def require_no_scheduler(cluster: Cluster) -> None:
+def require_no_scheduler(cluster: ClusterView) -> None:
     """Raise Forbidden if a live scheduler writes this log. Releases the lease of a dead one."""
     store, stream, observed = cluster.log.store, cluster.log.stream, cluster.state.observed
     if observed is None or not observed.schedules:

@@ -18,11 +18,12 @@ from ganger.record.recorder import OUTAGES, RETRY_S, Recorder
 from ganger.sources.api_server.client import ApiClient
 from ganger.store.errors import StaleEpoch, StoreError, StoreWentBack
 from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 log = logging.getLogger("ganger.recorder")
 
 
-def has_store_lost_events(cluster: Cluster, error: GangerError) -> bool:
+def has_store_lost_events(cluster: ClusterView, error: GangerError) -> bool:
     """Whether `error` means that the store has lost committed events. Records such a loss."""
     with suppress(StoreError):  # the log remembers a loss
         cluster.log.head()

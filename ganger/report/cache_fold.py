@@ -31,7 +31,7 @@ from ganger.store.report_cache import CachedReport, JobBlock, ReportCache, pack_
 from ganger.store.retention.pruning import OLD_SPACING, RECENT_EVENTS
 from ganger.store.skipped_damage import keeping_skips_in, skip_or_raise
 from ganger.store.snapshots import Snapshots
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.folded_log import snapshot_interval
 from ganger.worker.past_totals import TOTALS_FORMAT, TotalsBetween, sample_while_folding
 
@@ -70,7 +70,7 @@ class CacheFold:
     that it can be remembered for as long as the cluster lives.
     """
 
-    def __init__(self, cluster: Cluster, cache: ReportCache, saved: CachedReport | None = None) -> None:
+    def __init__(self, cluster: ClusterView, cache: ReportCache, saved: CachedReport | None = None) -> None:
         self.cache = cache
         self.may_save = not cache.log.store.read_only
         self._saves_jobs = True
@@ -90,7 +90,7 @@ class CacheFold:
             self.blocks = list(saved.blocks)
             self.tracker = JobTracker(cluster, cluster.state_at(saved.position), tracked)
 
-    def _first_tracker(self, cluster: Cluster) -> JobTracker:
+    def _first_tracker(self, cluster: ClusterView) -> JobTracker:
         begins = self.cache.begins
         try:
             return JobTracker(cluster, cluster.state_at(begins))
@@ -99,7 +99,7 @@ class CacheFold:
                 return cluster.resume_after(damage, partial(JobTracker, cluster), begins)
 
     @classmethod
-    def resume(cls, cluster: Cluster) -> CacheFold:
+    def resume(cls, cluster: ClusterView) -> CacheFold:
         """Return the fold at the stored checkpoint, or at the log's start if there is no usable one."""
         cache = report_cache_of(cluster.log)
         try:
@@ -119,7 +119,7 @@ class CacheFold:
             return fold
 
     def refill_snapshots_and_samples(
-        self, cluster: Cluster, stop: Callable[[], bool], progress: Callable[[int, int], None]
+        self, cluster: ClusterView, stop: Callable[[], bool], progress: Callable[[int, int], None]
     ) -> None:
         """Fold the log again up to here, but keep the jobs, of which a pruned log knows less."""
         again = CacheFold(cluster, self.cache)
@@ -134,7 +134,7 @@ class CacheFold:
 
     def advance(
         self,
-        cluster: Cluster,
+        cluster: ClusterView,
         stop: Callable[[], bool] = lambda: False,
         progress: Callable[[int, int], None] = lambda _done, _total: None,
         *,
@@ -166,7 +166,7 @@ class CacheFold:
                 return False
         return True
 
-    def advance_around_damage(self, cluster: Cluster, stop: Callable[[], bool]) -> bool:
+    def advance_around_damage(self, cluster: ClusterView, stop: Callable[[], bool]) -> bool:
         """Do as `advance`, but skip each unreadable span. Call it while `keeping_skips_in(self.skipped)`.
 
         Raises DamagedEvent if the present state rests on the damage.
@@ -198,7 +198,7 @@ class CacheFold:
         body = join_checkpoint(self.results, self.tracker.serialize_checkpoint())
         return CachedReport(self.position, last.hash, body, self.blocks)
 
-    def _fold_until(self, cluster: Cluster, until: int, stop: Callable[[], bool]) -> None:
+    def _fold_until(self, cluster: ClusterView, until: int, stop: Callable[[], bool]) -> None:
         self._open_jobs = None
         results = self.results
         samples: list[TotalsBetween] = []
@@ -233,7 +233,7 @@ class CacheFold:
         self.blocks.append(block)
         self.unsaved[block] = body
 
-    def _save_checkpoint(self, cluster: Cluster) -> None:
+    def _save_checkpoint(self, cluster: ClusterView) -> None:
         if self.skipped or not (self.may_save and self._saves_jobs):
             return
         try:
@@ -243,7 +243,7 @@ class CacheFold:
         else:
             self.unsaved.clear()
 
-    def _stop_saving(self, cluster: Cluster, note: str) -> None:
+    def _stop_saving(self, cluster: ClusterView, note: str) -> None:
         self.may_save = False
         if note not in cluster.notes:
             cluster.notes.append(note)

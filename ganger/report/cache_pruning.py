@@ -29,11 +29,11 @@ from ganger.report.finished_jobs import ReadBlock, RoundTimeSums
 from ganger.report.rows import CapacityStep, JobRow, capacity_steps_with_periods
 from ganger.report.tracker import drop_periods_from_checkpoint
 from ganger.store.report_cache import BlockLost, CachedReport, CacheUpdate, JobBlock, ReportCache
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 
 def cache_after_cut(
-    cluster: Cluster, cut: State, stop: Callable[[], bool], progress: Callable[[int, int], None]
+    cluster: ClusterView, cut: State, stop: Callable[[], bool], progress: Callable[[int, int], None]
 ) -> CacheUpdate | None:
     """Return the cache of the log that begins at `cut`. Raises CorruptLog, Expired and StoreError.
 
@@ -57,7 +57,7 @@ def cache_after_cut(
 
 
 def _trim(
-    cluster: Cluster, cache: ReportCache, saved: CachedReport, unsaved: dict[JobBlock, bytes], cut: State
+    cluster: ClusterView, cache: ReportCache, saved: CachedReport, unsaved: dict[JobBlock, bytes], cut: State
 ) -> CacheUpdate:
     def read(block: JobBlock) -> list[JobRow]:
         return unpack_jobs(unsaved.get(block) or cache.read_block(block))

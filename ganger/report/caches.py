@@ -17,8 +17,7 @@ from ganger.store.engine import Store
 from ganger.store.log import EventLog
 from ganger.store.report_cache import BlockLost
 from ganger.worker.clocks import VirtualClock
-from ganger.worker.cluster import Cluster
-from ganger.worker.folded_log import open_log
+from ganger.worker.cluster_view import ClusterView
 
 LOOK_EVERY_S: Final = 5.0
 """How often a writer looks whether its caches are behind."""
@@ -56,14 +55,14 @@ def build_caches(
     return cluster.notes
 
 
-def _open_without_state(store: Store, name: str) -> Cluster:
-    events, snapshots, samples = open_log(store, name)
+def _open_without_state(store: Store, name: str) -> ClusterView:
+    events = EventLog(store, name, is_followed=True)
     require_no_harm(events)
-    return Cluster(events, snapshots, clock=VirtualClock(0), samples=samples, is_lazy=True)
+    return ClusterView.of_log(events, clock=VirtualClock(0))
 
 
 def _resume_and_mend(
-    cluster: Cluster,
+    cluster: ClusterView,
     stop: Callable[[], bool],
     progress: Callable[[int, int], None] = lambda _done, _total: None,
 ) -> CacheFold:

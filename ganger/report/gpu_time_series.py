@@ -24,7 +24,7 @@ from ganger.report.finished_jobs import JobSums, Series
 from ganger.report.projection import estimate_projection_cost, sum_jobs_at_times
 from ganger.report.rows import GpuPeriod, Projection, capacity_periods, capacity_steps_with_periods
 from ganger.store.skipped_damage import skipping_damage
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 MAX_PROJECTION_COST: Final = 10_000
 """Events to fold and Pods to load, together."""
@@ -43,7 +43,9 @@ class MomentsWithGpus(NamedTuple):
 
 
 @skipping_damage()
-def add_gpu_counts_to_timeline(cluster: Cluster, timeline: Timeline, *, is_asked: bool = False) -> Timeline:
+def add_gpu_counts_to_timeline(
+    cluster: ClusterView, timeline: Timeline, *, is_asked: bool = False
+) -> Timeline:
     """Return the timeline with GPU counts at each point, or with a note if counting is too slow."""
     counted = add_gpu_counts_to_moments(cluster, timeline.moments, is_asked=is_asked)
     if counted is None:
@@ -54,7 +56,7 @@ def add_gpu_counts_to_timeline(cluster: Cluster, timeline: Timeline, *, is_asked
 
 
 def add_gpu_counts_to_moments(
-    cluster: Cluster, moments: Sequence[TimelineMoment], *, is_asked: bool = False
+    cluster: ClusterView, moments: Sequence[TimelineMoment], *, is_asked: bool = False
 ) -> MomentsWithGpus | None:
     """Add GPU counts to time-ordered timeline points; None if too slow, unless `is_asked` forces it."""
     times = [parse_rfc3339(each.time) for each in moments]

@@ -39,7 +39,7 @@ from ganger.report.tracker import JobTracker
 from ganger.store.errors import DamagedEvent, StoreError
 from ganger.store.report_cache import BlockLost, JobBlock
 from ganger.store.skipped_damage import keeping_skips_in, skipped_events, skipping_damage
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.listed_cluster import ListedCluster
 
 MAX_UNSAVED_BYTES: Final = 128 * 2**20
@@ -73,7 +73,7 @@ class _FoldInMemory:
     )
 
 
-_FOLDS: Final[WeakKeyDictionary[Cluster, _FoldInMemory]] = WeakKeyDictionary()
+_FOLDS: Final[WeakKeyDictionary[ClusterView, _FoldInMemory]] = WeakKeyDictionary()
 
 
 class ProjectionStopped(Exception):
@@ -82,7 +82,7 @@ class ProjectionStopped(Exception):
 
 @skipping_damage()
 def build_projection(
-    cluster: Cluster,
+    cluster: ClusterView,
     since: int | None = None,
     until: int | None = None,
     stop: Callable[[], bool] = lambda: False,
@@ -155,7 +155,7 @@ def build_projection(
 
 
 def sum_jobs_at_times(
-    cluster: Cluster, times: Sequence[int], stop: Callable[[], bool] = lambda: False
+    cluster: ClusterView, times: Sequence[int], stop: Callable[[], bool] = lambda: False
 ) -> tuple[Projection, JobSums]:
     """Sum all jobs at the ascending `times`. Raises ProjectionStopped.
 
@@ -178,7 +178,7 @@ def sum_jobs_at_times(
     return projection, sums
 
 
-def _rows_from_in_memory_log(cluster: Cluster, stop: Callable[[], bool]) -> _Folded:
+def _rows_from_in_memory_log(cluster: ClusterView, stop: Callable[[], bool]) -> _Folded:
     tracker = JobTracker(cluster, State())
     tracker.fold_events(events_until_stopped(stop, map(cluster.event, range(1, cluster.position + 1))))
     if tracker.state.position < cluster.position:
@@ -187,7 +187,7 @@ def _rows_from_in_memory_log(cluster: Cluster, stop: Callable[[], bool]) -> _Fol
     return closed + tracker.rows_of_open_jobs(), capacity
 
 
-def estimate_projection_cost(cluster: Cluster, since: int) -> int:
+def estimate_projection_cost(cluster: ClusterView, since: int) -> int:
     """Estimate the work of `build_projection` from the stored cache, in events to fold and Pods to load."""
     if isinstance(cluster, ListedCluster):
         return cluster.position
@@ -200,7 +200,9 @@ def estimate_projection_cost(cluster: Cluster, since: int) -> int:
     return whole_cost - cache.begins
 
 
-def _rows_from_stored_log(cluster: Cluster, since: int, stop: Callable[[], bool], pick: PickJobs) -> _Folded:
+def _rows_from_stored_log(
+    cluster: ClusterView, since: int, stop: Callable[[], bool], pick: PickJobs
+) -> _Folded:
     memory = _FOLDS.setdefault(cluster, _FoldInMemory())
     while not memory.lock.acquire(timeout=0.05):
         if stop():
@@ -224,7 +226,7 @@ def _rows_from_stored_log(cluster: Cluster, since: int, stop: Callable[[], bool]
         memory.lock.release()
 
 
-def _forget_fold_after_repair(cluster: Cluster, memory: _FoldInMemory) -> None:
+def _forget_fold_after_repair(cluster: ClusterView, memory: _FoldInMemory) -> None:
     """Drop what is in memory if it lacks an event that has since been repaired, or pruned."""
     if memory.fold is None or not memory.fold.skipped:
         return
@@ -234,7 +236,7 @@ def _forget_fold_after_repair(cluster: Cluster, memory: _FoldInMemory) -> None:
         memory.fold = None
 
 
-def _furthest_fold(cluster: Cluster, remembered: CacheFold | None) -> CacheFold:
+def _furthest_fold(cluster: ClusterView, remembered: CacheFold | None) -> CacheFold:
     """Return the fold in memory, unless it is of another log, or far behind the stored checkpoint."""
     log = cluster.log
     if remembered is None or (remembered.cache.log, remembered.cache.begins) != (
@@ -252,7 +254,7 @@ def _furthest_fold(cluster: Cluster, remembered: CacheFold | None) -> CacheFold:
 
 
 def _advance_and_remember(
-    cluster: Cluster, fold: CacheFold, memory: _FoldInMemory, stop: Callable[[], bool]
+    cluster: ClusterView, fold: CacheFold, memory: _FoldInMemory, stop: Callable[[], bool]
 ) -> None:
     memory.fold = None  # an error leaves it half changed
     with cluster.saving_caches():

@@ -20,7 +20,7 @@ from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.interpreting.workloads.stops.signs import SubjectSign, may_have_signs, signs_in, signs_in_object
 from ganger.report.job_index import JobIndex
 from ganger.report.tracked_job import TrackedJob
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 _SUBJECT: Final = itemgetter(0)
 _GROUP_CREATIONS: Final = (ev.PodGroupAdded, ev.CompositePodGroupAdded)
@@ -31,7 +31,7 @@ def may_bring_signs(event: ev.Event) -> bool:
 
 
 class TrackedSigns:
-    def __init__(self, cluster: Cluster, state: State, filing: JobIndex, follower: PodFollower) -> None:
+    def __init__(self, cluster: ClusterView, state: State, filing: JobIndex, follower: PodFollower) -> None:
         self._cluster = cluster
         self._follower = follower
         self._state = state

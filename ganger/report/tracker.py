@@ -36,7 +36,7 @@ from ganger.report.tracked_nodes import NodeSteps, TrackedNodes
 from ganger.report.tracked_parts import TrackedParts
 from ganger.report.tracked_pods import TrackedPods
 from ganger.report.tracked_signs import TrackedSigns, may_bring_signs
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 FORMAT: Final = 18
 """The version of the rows and of the result of `serialize_checkpoint`.
@@ -85,7 +85,7 @@ class JobTracker:
     FORMAT: Final = FORMAT
 
     def __init__(
-        self, cluster: Cluster, state: State, saved: bytes | None = None, *, counts_stops: bool = True
+        self, cluster: ClusterView, state: State, saved: bytes | None = None, *, counts_stops: bool = True
     ) -> None:
         self.state = state
         self._kept = kept = _Checkpoint() if saved is None else msgspec.json.decode(saved, type=_Checkpoint)
@@ -179,7 +179,7 @@ class JobTracker:
     def _namespace_labels(self, job: TrackedJob) -> Mapping[str, str]:
         return self.state.nodes.pods_on_nodes.namespaces.get(job.subject.split("/")[1], {})
 
-    def _load_initial_state(self, cluster: Cluster) -> None:
+    def _load_initial_state(self, cluster: ClusterView) -> None:
         """Start tracking the nodes, jobs, groups and Pods that exist where the log begins."""
         state = self.state
         groups = sorted([*state.composites.values(), *state.groups.values()], key=lambda each: each.arrival)

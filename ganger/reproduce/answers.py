@@ -17,7 +17,7 @@ from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.why.case.case import Case
 from ganger.why.comparing.same_answer import Answer, answer_of, answer_of_crash
 from ganger.worker.clocks import VirtualClock
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.listed_cluster import ListedCluster
 lazy from ganger.store.engine import Store
 
@@ -35,7 +35,7 @@ def answer_of_dump(dump: Mapping[str, Any], job: Ref) -> Answer:
 
 
 @contextmanager
-def open_dump(dump: Mapping[str, Any], asked_kind: str) -> Iterator[tuple[Cluster, set[str]]]:
+def open_dump(dump: Mapping[str, Any], asked_kind: str) -> Iterator[tuple[ClusterView, set[str]]]:
     """Yield the cluster of a dump, and the subjects of the objects that were not understood."""
     with TemporaryDirectory(prefix="ganger-") as folder, ExitStack() as opened:
 

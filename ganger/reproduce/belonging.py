@@ -11,7 +11,7 @@ from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.history.lookup.jobs import all_jobs, top_level_job_of
 from ganger.interpreting.workloads.jobs.job_view import root_group_of
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 
 class Belonging:
@@ -23,7 +23,7 @@ class Belonging:
 
     def __init__(
         self,
-        cluster: Cluster,
+        cluster: ClusterView,
         state: State,
         objects: Sequence[Mapping[str, Any]],
         job: Ref,
@@ -97,7 +97,9 @@ class Belonging:
         return ref
 
 
-def _links(cluster: Cluster, state: State, objects: Sequence[Mapping[str, Any]]) -> Iterator[tuple[Ref, Ref]]:
+def _links(
+    cluster: ClusterView, state: State, objects: Sequence[Mapping[str, Any]]
+) -> Iterator[tuple[Ref, Ref]]:
     """Yield each object with each of its owners, and each Pod and group with its job and its gang."""
     for each in objects:
         ref = _subject_of(each)

@@ -11,13 +11,13 @@ from ganger.domain.state.state import State
 from ganger.interpreting.workloads.read_kinds.events import KUBE_EVENT, ROUTINE
 from ganger.interpreting.workloads.reporters.kai import EVICTION_ANNOTATIONS
 from ganger.interpreting.workloads.trimming.verdicts import ADMITTED, EVENT, SCHEDULED
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 type Verdicts = Mapping[str, VerdictObserved]
 """The newest verdicts on one Pod or group, by the type of their condition."""
 
 
-def newest_verdicts(cluster: Cluster, state: State) -> Mapping[str, Verdicts]:
+def newest_verdicts(cluster: ClusterView, state: State) -> Mapping[str, Verdicts]:
     """Return the verdicts on groups, and on Pods that wait or are evicted, by subject."""
     uids = {pod.subject: pod.uid for pod in state.pods.values() if pod.node is None or pod.disruption}
     groups = (*state.groups.values(), *state.composites.values())

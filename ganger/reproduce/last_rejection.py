@@ -13,7 +13,7 @@ from ganger.interpreting.findings.finding import Stage
 from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.comparing.same_answer import Answer, answer_of
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import record_of
 
 
@@ -24,7 +24,7 @@ class PastRejection(NamedTuple):
     note: str
 
 
-def find_past_rejection(cluster: Cluster, job: Ref) -> PastRejection | None:
+def find_past_rejection(cluster: ClusterView, job: Ref) -> PastRejection | None:
     """Return the last rejection of a job, a group or a Pod; None if it still waits, or was never rejected.
 
     The rejections of an earlier object with the same name do not count.
@@ -47,7 +47,7 @@ def find_past_rejection(cluster: Cluster, job: Ref) -> PastRejection | None:
     return PastRejection(moment, f"the job {outcome}, so ganger used its last rejection, at {when}")
 
 
-def _waits(cluster: Cluster, job: Ref) -> bool:
+def _waits(cluster: ClusterView, job: Ref) -> bool:
     if job.kind in SCHEDULED_KINDS and record_of(cluster.state, job.kind, job.key) is None:
         return False
     answer = answer_of(Case(cluster, cluster.state, present_time(cluster), job))

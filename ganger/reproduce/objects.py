@@ -42,11 +42,11 @@ from ganger.reproduce.kube_events import (
 from ganger.schedule.desired_status import desired_pod_status
 from ganger.sources.reading.dump_writer import trim_for_dump
 from ganger.sources.saved.dumps import DUMP_FIELD, AskedKind, DumpMetadata
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import Record, as_api_object, records_of
 
 
-def dump_of(cluster: Cluster, state: State, now: int) -> dict[str, Any]:
+def dump_of(cluster: ClusterView, state: State, now: int) -> dict[str, Any]:
     """Return the List that `ganger dump` would have written for `state` at the time `now`."""
     fields = msgspec.json.decode(msgspec.json.encode(_header_of(state, now)))
     header = {name: value for name, value in fields.items() if value not in (None, "", 0, [])}
@@ -70,7 +70,7 @@ def _header_of(state: State, now: int) -> DumpMetadata:
     )
 
 
-def _objects_of(cluster: Cluster, state: State) -> list[dict[str, Any]]:
+def _objects_of(cluster: ClusterView, state: State) -> list[dict[str, Any]]:
     """Return the objects kind by kind, each kind in the order of arrival, which breaks ties in queues."""
     objects = {_identity_of(each): each for each in (*_policy_leases(state), *_read_only_objects(state))}
     events = sorted(state.read_objects.get(KUBE_EVENT.name, {}).values(), key=lambda each: each.revision)

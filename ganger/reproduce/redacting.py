@@ -24,7 +24,7 @@ from ganger.reproduce.objects import dump_of
 from ganger.reproduce.reproduce import answer_to_reproduce, require_answer
 from ganger.why.case.case import Case
 from ganger.why.comparing.same_answer import culprits_of
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.listed_cluster import ListedCluster
 
 _SYSTEM_PREFIXES: Final = (
@@ -47,8 +47,8 @@ _COUNT_OR_SWITCH: Final = re.compile(r"\d{1,5}|true|false")
 
 @contextmanager
 def open_redacted(
-    cluster: Cluster, state: State, now: int, job: Ref
-) -> Iterator[tuple[Cluster, Ref, set[Ref]]]:
+    cluster: ClusterView, state: State, now: int, job: Ref
+) -> Iterator[tuple[ClusterView, Ref, set[Ref]]]:
     """Yield a cluster with the redacted objects of `state`, and the pseudonyms of the job and its culprits.
 
     Raises NotReproducible, and CannotRedact if the pseudonyms change the job's answer.

@@ -32,7 +32,7 @@ from ganger.reproduce.rerun import Rerun, completed_for_admission, rerun, withou
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.comparing.same_answer import Answer, answer_of, culprits_of
 from ganger.why.question import resolve_kind_in_log
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import record_of
 
 _FIRST_NODES = 16
@@ -69,7 +69,7 @@ class Reproduction:
 
 
 def reproduce(
-    cluster: Cluster,
+    cluster: ClusterView,
     state: State,
     now: int,
     job: Ref,

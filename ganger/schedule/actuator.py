@@ -11,7 +11,7 @@ from ganger.domain.nodes.plugins.registry import filter_named
 from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.store.skipped_damage import skipping_damage
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 lazy from ganger.schedule.api_requests import RequestSender
 
 
@@ -19,7 +19,7 @@ lazy from ganger.schedule.api_requests import RequestSender
 class TurnContext:
     """The input for one pass of the leader's loop. Every event in `cluster` is already committed."""
 
-    cluster: Cluster
+    cluster: ClusterView
     now: int
     """In microseconds."""
     events: Sequence[Event]
@@ -84,7 +84,7 @@ def below_minimum_message(state: State, pods: Sequence[Pod]) -> str | None:
 
 
 def latest_decision_event_for_pod(
-    cluster: Cluster, pod: Pod, kind: type[PodAssumed | PodEvicted]
+    cluster: ClusterView, pod: Pod, kind: type[PodAssumed | PodEvicted]
 ) -> Event | None:
     """Return the Pod's newest PodAssumed or PodEvicted event; None if it was pruned or is damaged."""
     history = cluster.log.history(pod.subject, newest_first=True)

@@ -5,14 +5,14 @@ from dataclasses import dataclass, field
 
 from ganger.domain.events import GroupAttempted
 from ganger.record.obstacles import Obstacle
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 
 @dataclass
 class SchedulerMetrics:
     """The scheduler's metrics. Only its main loop writes them; any thread may read or add `timers`."""
 
-    cluster: Cluster
+    cluster: ClusterView
     leads: Callable[[], bool] = lambda: False
     obstacle: Callable[[], Obstacle | None] = lambda: None
     """Why the leader cannot bind Pods, or why a standby could not take over."""

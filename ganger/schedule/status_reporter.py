@@ -52,7 +52,7 @@ from ganger.schedule.kube_events import EventWriter
 from ganger.schedule.outdated_statuses import MAX_PER_TURN, OutdatedStatuses
 from ganger.schedule.scheduler_metrics import SchedulerMetrics
 from ganger.schedule.status_patches import StatusPatches
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 GANG_SHORT: Final = EventType("GangShort", "Warning", "Binding")
 TOPOLOGY_IGNORED: Final = EventType("TopologyIgnored", "Warning", "Scheduling")
@@ -76,7 +76,7 @@ EXPLAINING_S: Final = 0.02
 CAUSE_TIMEOUT_US: Final = 60 * SECOND
 """An Event that has waited so long for a search is written without its cause."""
 
-type CauseFinder = Callable[[Cluster, str, int], str]
+type CauseFinder = Callable[[ClusterView, str, int], str]
 """Returns why an entity waits, by name and time in microseconds, for its namespace; empty if unknown."""
 
 log = logging.getLogger("ganger.recorder")
@@ -304,7 +304,7 @@ class StatusReporter:
             del self._unexplained[name]
             self._queue_failed_scheduling_events(state, state.queue.entities[name], "", now)
 
-    def _explain_gangs_within_time_limit(self, cluster: Cluster, now: int) -> None:
+    def _explain_gangs_within_time_limit(self, cluster: ClusterView, now: int) -> None:
         """Find why gangs are unschedulable and queue their Events, until a short time budget is spent.
 
         The budget starts after the first gang, whose search also builds indexes.
@@ -326,7 +326,7 @@ class StatusReporter:
         findings, cause = self._causes.get(entity.name, (None, ""))
         return cause if findings == entity.findings else None
 
-    def _find_unschedulable_cause(self, cluster: Cluster, entity: Entity, now: int) -> str:
+    def _find_unschedulable_cause(self, cluster: ClusterView, entity: Entity, now: int) -> str:
         assert self._because is not None
         try:
             cause = self._because(cluster, entity.name, now)

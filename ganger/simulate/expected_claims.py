@@ -13,7 +13,7 @@ from ganger.domain.devices.resource_claims import ENTRY_ANNOTATION, EXTENDED_RES
 from ganger.domain.events import ResourceClaimAdded
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM, RESOURCE_CLAIM
 from ganger.domain.volumes.facts import BIND_COMPLETED, SELECTED_NODE
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 
 class ExpectedAllocation(msgspec.Struct, frozen=True, rename="camel", forbid_unknown_fields=True):
@@ -23,7 +23,7 @@ class ExpectedAllocation(msgspec.Struct, frozen=True, rename="camel", forbid_unk
     reserved_for: list[str] | None = None
 
 
-def check_resource_claims(cluster: Cluster, expected: Mapping[str, Any]) -> Iterator[str]:
+def check_resource_claims(cluster: ClusterView, expected: Mapping[str, Any]) -> Iterator[str]:
     """Yield how the claims differ from `expected`. None expects an unallocated or deleted claim."""
     claims = {name: claim for claim in cluster.list_objects(RESOURCE_CLAIM) for name in _claim_aliases(claim)}
     for name, wanted in msgspec.convert(expected, dict[str, ExpectedAllocation | None]).items():
@@ -34,7 +34,7 @@ def check_resource_claims(cluster: Cluster, expected: Mapping[str, Any]) -> Iter
             yield f"expected ResourceClaim {name}, it does not exist"
 
 
-def _claim_names_in_log(cluster: Cluster) -> Iterator[str]:
+def _claim_names_in_log(cluster: ClusterView) -> Iterator[str]:
     for added in list(cluster.log.events_of_type(ResourceClaimAdded.__name__)):
         yield from _claim_aliases(cluster.manifest_at(added.position))
 
@@ -75,7 +75,7 @@ def _format_device(result: Mapping[str, Any]) -> str:
     return f"{text} admin" if result.get("adminAccess") else text
 
 
-def check_bound_volume(cluster: Cluster, key: str, wanted: str | bool | None) -> Iterator[str]:
+def check_bound_volume(cluster: ClusterView, key: str, wanted: str | bool | None) -> Iterator[str]:
     """Yield a failure message unless the PVC is bound to the expected volume (True: any; None: none)."""
     claim = cluster.get_object(PERSISTENT_VOLUME_CLAIM, key)
     if (
@@ -91,7 +91,7 @@ def check_bound_volume(cluster: Cluster, key: str, wanted: str | bool | None) ->
         yield f"expected PersistentVolumeClaim {key} {how}, it {_describe_pvc_binding_state(claim)}"
 
 
-def check_selected_node(cluster: Cluster, key: str, node: str) -> Iterator[str]:
+def check_selected_node(cluster: ClusterView, key: str, node: str) -> Iterator[str]:
     """Yield a failure message unless the PVC is unbound and has the expected selected-node annotation."""
     claim = cluster.get_object(PERSISTENT_VOLUME_CLAIM, key)
     if (

@@ -13,7 +13,7 @@ from ganger.domain.state.state import State
 from ganger.interpreting.gpus.cards import Gpus, node_cards
 from ganger.why.case.case import Case
 from ganger.why.case.job_gpus import gpu_counter_for, total_gpus_of_pods
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 NOT_READY, CORDONED, TAINTED, OPEN = STATES = ("NotReady", "cordoned", "tainted", "open")
 """Why a node refuses Pods, the gravest reason first."""
@@ -47,7 +47,7 @@ class NodeUse(NamedTuple):
         return 0 if self.state in _CLOSED else self.idle_gpus
 
 
-def gpu_use_of_nodes(cluster: Cluster, state: State, now: int) -> list[NodeUse]:
+def gpu_use_of_nodes(cluster: ClusterView, state: State, now: int) -> list[NodeUse]:
     """Return each node's GPU use, sorted by name. Scans all Pods, so call it without the cluster's lock."""
     on_node = defaultdict(list, state.bound_pods_by_node())
     records, counts, uses = state.node_records, gpu_counter_for(state), []

@@ -15,7 +15,7 @@ lazy from ganger.interpreting.describing.figures.groups import Quorum
 lazy from ganger.interpreting.describing.figures.verdicts import VerdictKind
 lazy from ganger.interpreting.describing.queue_listing import BINDING, shown_lane_of
 lazy from ganger.interpreting.workloads.lives.ending import LifeState
-lazy from ganger.worker.cluster import Cluster
+lazy from ganger.worker.cluster_view import ClusterView
 
 
 class GroupRowValues(msgspec.Struct, frozen=True):
@@ -50,7 +50,7 @@ def table_needs_cluster_state(kind: Kind) -> bool:
 
 
 def collect_computed_column_values(
-    cluster: Cluster, state: State, kind: Kind, keys: Collection[str], now: int
+    cluster: ClusterView, state: State, kind: Kind, keys: Collection[str], now: int
 ) -> TableFacts:
     """Return the node usage or group status that the table rows of the objects in `keys` need."""
     if kind is NODE:
@@ -80,7 +80,7 @@ def _extended_resource_names(state: State) -> list[str]:
 
 
 def _group_row_values_by_key(
-    cluster: Cluster, state: State, kind: Kind, keys: Collection[str], now: int
+    cluster: ClusterView, state: State, kind: Kind, keys: Collection[str], now: int
 ) -> dict[str, GroupRowValues]:
     question = Question(state, now, None, None)
     ended: Counter[str | None] | None = None

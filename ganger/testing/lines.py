@@ -20,9 +20,9 @@ from ganger.store.saved_states import state_at_start
 from ganger.testing.manifests import Manifest
 from ganger.testing.memory_cluster import MemoryCluster
 from ganger.testing.memory_log import draft_of
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
-Log = MemoryCluster | Cluster | EventLog | Sequence[ev.Event] | ReplaySource | str | os.PathLike[str]
+Log = MemoryCluster | ClusterView | EventLog | Sequence[ev.Event] | ReplaySource | str | os.PathLike[str]
 """A cluster in memory or in a store, its log or its events, `Lines`, or an exported log or its path."""
 
 
@@ -65,7 +65,7 @@ def as_replay_source(log: Log) -> ReplaySource:
             return ArchivedLog(log)
         case MemoryCluster():
             return Lines(lines_of(log))
-        case Cluster():
+        case ClusterView():
             return StoredLog(log.log)
         case EventLog():
             return StoredLog(log)

@@ -13,10 +13,10 @@ import shlex
 import sys
 import weakref
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
 from functools import partial, wraps
-from itertools import count
+from itertools import count, islice
 from typing import Any, ClassVar, cast
 
 from hypothesis import strategies as st
@@ -25,12 +25,11 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, pr
 
 from ganger.domain import events as ev
 from ganger.domain.cycle import decide
-from ganger.domain.errors import CorruptLog, PositionConflict
+from ganger.domain.errors import CorruptLog
 from ganger.domain.events.envelope import decode_line
 from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.times import SECOND
 from ganger.domain.reducer import fold
-from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT, encode_state
 from ganger.domain.state.state import State
@@ -271,23 +270,19 @@ class ClusterMachine(RuleBasedStateMachine):
     @rule(number=st.integers(1, 3), action=MACHINE_CHANGES)
     @_defer_first_error
     def another_process_acts_in_a_run(self, number: int, action: Action) -> None:
-        """Let another process write during a batch of decisions, and assert that the batch is dropped."""
-
-        def decisions_with_interruption() -> Iterator[Decision]:
-            for index in count(1):
-                decision = decide(self.state, self.clock.now())
-                if decision is None:
-                    return
-                if index == number:
-                    self._act_in_other_process(action)
-                yield decision
-
+        """Let another process write after the first of `number` decisions that share a transaction."""
+        first = decide(self.state, self.clock.now())
+        if first is None:
+            return
+        self._act_in_other_process(action)
+        following = iter(lambda: decide(self.state, self.clock.now()), None)
         head = self.cluster.log.head()
         try:
-            self.cluster.commit_run(decisions_with_interruption())
-        except PositionConflict:
-            what = "The State has kept decisions that were not committed."
-            self._assert_equal(what, "position", self.state.position, head.position)
+            self.cluster.commit(first, islice(following, number - 1))
+        except CommitConflict:
+            self._assert_equal(
+                "A run was refused, but the log has changed.", "head", self.cluster.log.head(), head
+            )
             self.cluster.refresh()
 
     @rule(milliseconds=st.sampled_from([1, 400, 1000, 2500]))

@@ -18,11 +18,11 @@ from ganger.library.arguments import When
 from ganger.library.cluster_questions import ClusterQuestions
 from ganger.questions.settings import DEFAULT_CLUSTER
 from ganger.store.append import EventBatch
-from ganger.store.log import EventLog
+from ganger.store.appending_log import AppendingLog
 from ganger.testing.arguments import to_microseconds
 from ganger.testing.manifests import Manifest, key_of
 from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.cycle_worker import count_steps_until_livelock
 lazy from ganger.testing.temporary_store import temporary_store
 lazy from ganger.why.answer.explanation import Explanation
@@ -137,12 +137,10 @@ class MemoryLog(ClusterQuestions):
         self.append(*payloads)
 
     @contextmanager
-    def _open_for_question(self) -> Iterator[Cluster]:
+    def _open_for_question(self) -> Iterator[ClusterView]:
         with temporary_store() as store:
-            for outcome in EventLog(store, DEFAULT_CLUSTER).append_all(list(self.encode_batches())):
-                if isinstance(outcome, Exception):
-                    raise outcome
-            yield Cluster.open(store, DEFAULT_CLUSTER, clock=VirtualClock(self.now))
+            AppendingLog(store, DEFAULT_CLUSTER).append_all(self.encode_batches())
+            yield ClusterView.open(store, DEFAULT_CLUSTER, clock=VirtualClock(self.now))
 
     def _keep_notes(self, notes: Iterable[str]) -> None:
         self.notes = tuple(notes)

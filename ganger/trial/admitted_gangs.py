@@ -23,7 +23,7 @@ from ganger.interpreting.admission.pods import pod_faults, set_defaults
 from ganger.interpreting.admission.priority import SYSTEM_CLASSES, default_priority_class_name
 from ganger.trial.planned_claims import count_claims_per_pod
 from ganger.trial.trial import Trial
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 MAX_PLANNED_PODS: Final = 20_000
 """A larger gang without Pods is not judged. Each Pod is made in memory, and any user can ask for billions."""
@@ -50,7 +50,7 @@ def policy_update_event(
     return PodGroupUpdated(key=group.key, object=_encode_manifest({**manifest, "spec": spec}))
 
 
-def planned_size_and_priority(cluster: Cluster, state: State, group: Group) -> tuple[int, int]:
+def planned_size_and_priority(cluster: ClusterView, state: State, group: Group) -> tuple[int, int]:
     """Return the Pod count and priority that a group will have once its Pods are created."""
     spec = cluster.manifest_at(group.manifest)["spec"]
     sets = spec.get("podSets") or ()
@@ -59,7 +59,7 @@ def planned_size_and_priority(cluster: Cluster, state: State, group: Group) -> t
     return sum(pods["number"] for pods in sets), resolve_pod_priority(state, sets[0]["spec"], spec)
 
 
-def unplannable_group_reason(cluster: Cluster, state: State, group: Group) -> str:
+def unplannable_group_reason(cluster: ClusterView, state: State, group: Group) -> str:
     """Return why the Pods of an empty PodGroup cannot be made in memory; empty if nothing prevents it."""
     if not _is_without_pods(state, group):
         return ""

@@ -28,7 +28,7 @@ from ganger.interpreting.workloads.read_kinds.published_policy import published_
 from ganger.store.errors import DamagedEvent
 from ganger.trial.job_removal import group_deleted_event, pod_deleted_event
 from ganger.trial.trial import Trial
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import manifest_in, record_of
 lazy from ganger.trial.admitted_gangs import assume_basic_policy
 lazy from ganger.trial.volcano_kai_rules import apply_system_topology, apply_task_and_gpu_share_rules
@@ -92,7 +92,7 @@ class SharedStateCopy:
 
     def __init__(
         self,
-        cluster: Cluster,
+        cluster: ClusterView,
         state: State,
         now: int,
         *,
@@ -122,7 +122,7 @@ class DryRunScheduler:
 
     def __init__(
         self,
-        cluster: Cluster,
+        cluster: ClusterView,
         subject: str,
         now: int,
         *,
@@ -381,7 +381,7 @@ def group_of_record(state: State, record: Pod | Group) -> Group | None:
 class EventPrefetcher:
     """A cache that reads the events of queued attempts and of other systems' gangs in blocks."""
 
-    def __init__(self, cluster: Cluster, state: State) -> None:
+    def __init__(self, cluster: ClusterView, state: State) -> None:
         self._cluster, self._state = cluster, state
         self._events: dict[int, Event] = {}
 

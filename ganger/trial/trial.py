@@ -38,8 +38,8 @@ from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.interpreting.workloads.read_kinds.published_policy import published_policy_events
 from ganger.trial.lasting_nominations import pods_with_lasting_nomination
 from ganger.trial.setbacks import extend_node_skips_and_pauses, is_termination_overdue
-from ganger.worker.cluster import Cluster
 from ganger.worker.cluster_copy import ClusterCopy, SubjectIndex, folding_simulated_events
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import manifest_in
 lazy from ganger.interpreting.workloads.jobs.registry import readers_in
 lazy from ganger.trial.edited_jobs import EditedJob
@@ -72,11 +72,11 @@ class Trial:
     The given State, which must be a State of `cluster`, is forked before the first change.
     """
 
-    def __init__(self, cluster: Cluster, state: State, now: int) -> None:
+    def __init__(self, cluster: ClusterView, state: State, now: int) -> None:
         self.state = state
         self.now = max(now, state.at)
         self._source = cluster
-        self._cluster: Cluster | None = cluster
+        self._cluster: ClusterView | None = cluster
         self._first = state.position + 1
         self._events: list[Event] = []
         self._logged: dict[int, Mapping[str, Any]] = {}
@@ -85,7 +85,7 @@ class Trial:
         self._uids = 0
 
     @property
-    def cluster(self) -> Cluster:
+    def cluster(self) -> ClusterView:
         """The cluster to which `state` belongs now: its log has the Trial's events."""
         if self._cluster is None:
             self._cluster = ClusterCopy(self._source, self._events, self.state, self._index)

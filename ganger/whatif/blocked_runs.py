@@ -20,7 +20,7 @@ from ganger.whatif.kueue_cycles import case_in_fork
 from ganger.why.case.case import NO_JOB, SCHEDULED_KINDS, Case
 from ganger.why.doors.whatif import active_cron_jobs, will_pods_end
 from ganger.worker.batch import RequestOutcome
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 lazy from ganger.changes.unrecorded_fields import doubt_of_deleted_account, doubt_of_new_level
 lazy from ganger.interpreting.creation.pod_security import level_in_label
 lazy from ganger.report.projection import ProjectionStopped, build_projection
@@ -45,7 +45,7 @@ class BlockedNextRun(WhatIfPart, frozen=True, kw_only=True):
 
 
 def runs_blocked_by_change(
-    parent: Cluster,
+    parent: ClusterView,
     moment: Moment,
     forks: Sequence[Fork],
     outcomes: Sequence[RequestOutcome],

@@ -31,7 +31,8 @@ from ganger.interpreting.workloads.jobs.reader import is_active
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart
 from ganger.whatif.gangs_below_minimum import BelowMinimum
-from ganger.worker.cluster import Cluster, random_uid
+from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import random_uid
 
 _TEMPLATE_METADATA: Final = ("annotations", "labels", "namespace", "ownerReferences")
 

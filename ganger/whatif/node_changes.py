@@ -16,7 +16,8 @@ from ganger.interpreting.workloads.jobs.owners import is_daemon_or_mirror_pod
 from ganger.trial.editing import apply_edit
 from ganger.whatif.drain import active_pods_on_nodes, replacement_pod_event
 from ganger.worker.batch import RequestOutcome
-from ganger.worker.cluster import Cluster, random_uid
+from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import random_uid
 
 MOST_NEW_NODES: Final = 5_000
 """The most nodes that Kubernetes supports in a cluster."""

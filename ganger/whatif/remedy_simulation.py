@@ -34,7 +34,7 @@ from ganger.why.answer.explanation import HelpfulChange
 from ganger.why.answer.headline import remedies_of
 from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.help_cache import FoundHelp, HelpCache, HelpQuestion, SearchResultCache, url_names_of_changes
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 MOST_EVENTS: Final = 55_000
 """The most events that both forks together may append before the simulation stops."""
@@ -168,7 +168,7 @@ def proved_remedies_by_name(
 class _RemedyForkComparison:
     """Compares two forks, with and without a remedy for a waiting job. Both replay later requests."""
 
-    def __init__(self, cluster: Cluster, subject: str, moment: Moment, head: int) -> None:
+    def __init__(self, cluster: ClusterView, subject: str, moment: Moment, head: int) -> None:
         self._subject = subject
         self._moment = moment._replace(position=batch_boundary_after(cluster.log, moment.position))
         self._forks = create_forks(cluster, self._moment, 2, head=head)

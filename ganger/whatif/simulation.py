@@ -23,7 +23,7 @@ from ganger.whatif.forking.forks import (
     attempt_schedule_of,
     run_forks_in_lockstep,
 )
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 
 class SimulationEnd(NamedTuple):
@@ -37,7 +37,7 @@ class SimulationEnd(NamedTuple):
 class Simulation(NamedTuple):
     """The forks without and with the change. `late` tells whether the deadline has passed."""
 
-    parent: Cluster
+    parent: ClusterView
     forks: Sequence[Fork]
     drain: Drain
     late: Callable[[], bool]
@@ -90,7 +90,7 @@ class Simulation(NamedTuple):
         return False
 
 
-def _compare_with_log(parent: Cluster, forks: Sequence[Fork], stop: int, last: int) -> ComparedWithLog:
+def _compare_with_log(parent: ClusterView, forks: Sequence[Fork], stop: int, last: int) -> ComparedWithLog:
     """Compare the unchanged fork with the log of `parent` at the time `stop`, up to the position `last`."""
     without, changed = forks
     position = min(parent.log.position_at(stop), last)

@@ -28,7 +28,7 @@ from ganger.interpreting.workloads.validation.served_apis import find_unserved_u
 from ganger.whatif.applied_gangs import is_third_party_pod_group
 from ganger.whatif.submitted_jobs import DryRun, SubmittedJob
 from ganger.worker.batch import RequestOutcome
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 _UNKNOWN_SCOPE: Final = (
     "an earlier release redacted which parts of the cluster were read, so export the log again"
@@ -60,7 +60,7 @@ def check_cluster_serves(
 
 
 def find_unserved_objects(
-    cluster: Cluster,
+    cluster: ClusterView,
     outcomes: Sequence[RequestOutcome],
     dry_run: DryRun,
     skipped: Sequence[Mapping[str, Any]],
@@ -105,7 +105,7 @@ def with_source_doubt(job: SubmittedJob, state: State, unserved: Mapping[str, st
     return replace(job, starts=None, not_judged=doubt)
 
 
-def _has_gang_of_kind(cluster: Cluster, kind: Kind) -> bool:
+def _has_gang_of_kind(cluster: ClusterView, kind: Kind) -> bool:
     """Whether a gang was read from an object of `kind`. Such objects are not among the read objects."""
     groups = (*cluster.state.groups.values(), *cluster.state.composites.values())
     adapters = (gang_system_adapter(cluster, group) for group in groups)

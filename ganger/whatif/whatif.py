@@ -72,6 +72,7 @@ from ganger.why.case.case import NO_JOB, Case
 from ganger.why.submitted.pod_dry_run import PodDryRun
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import CLUSTER_NAME, CLUSTER_NAME_RULE, Cluster
+from ganger.worker.cluster_view import ClusterView
 
 DEADLINE_S = 30.0
 """The default time limit."""
@@ -87,7 +88,7 @@ Change = Callable[[Cluster], Sequence[RequestOutcome]]
 
 @skipping_damage()
 def whatif(
-    parent: Cluster,
+    parent: ClusterView,
     change: Change,
     *,
     at: moments.Moment | None = None,
@@ -307,7 +308,7 @@ def _has_unread_namespaces(state: State) -> bool:
     return lacks_other_namespaces(state, for_certain=is_made_up and is_alone)
 
 
-def _moment_of_fork(parent: Cluster, head: LogHead, at: moments.Moment | None) -> moments.Moment:
+def _moment_of_fork(parent: ClusterView, head: LogHead, at: moments.Moment | None) -> moments.Moment:
     moment = at or moments.Moment(head.position, max(present_time(parent), head.at))
     if moment.position > head.position:
         raise Expired(f"position {moment.position} is in the future: the log ends at {head.position}")
@@ -343,7 +344,7 @@ def _without_version_fields(manifest: Mapping[str, Any]) -> dict[str, Any]:
     return {**manifest, "metadata": kept}
 
 
-def _validate_new_stream_name(parent: Cluster, name: str) -> None:
+def _validate_new_stream_name(parent: ClusterView, name: str) -> None:
     if not CLUSTER_NAME.fullmatch(name):
         raise BadRequest(f'save: Invalid value: "{name}": {CLUSTER_NAME_RULE}')
     position = EventLog(parent.log.store, name).head().position

@@ -19,7 +19,7 @@ from ganger.why.answer.explanation import Explanation, HelpfulChange
 from ganger.why.case.case import Case
 from ganger.why.question import search_budget, why
 from ganger.why.remedies.proving import RemedyResults
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 MAX_CACHED: Final = 32
 
@@ -79,7 +79,7 @@ class FoundHelp(NamedTuple):
 class HelpCache:
     """Explains the objects of `cluster`, and caches what would help at moments that can be asked again."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: ClusterView) -> None:
         self.cluster = cluster
         self._kept: SearchResultCache[RemedyResults] = SearchResultCache()
 

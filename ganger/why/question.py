@@ -36,7 +36,7 @@ from ganger.why.checks.runner import findings_of
 from ganger.why.next_steps.adding import with_next_steps, with_waiting_advice
 from ganger.why.outlook.stalled_in_the_way import with_stalled_jobs_in_the_way
 from ganger.why.remedies.proving import RemedyCache, RemedyResults, with_remedies
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import record_of
 lazy from ganger.why.checks.scheduling.own_reservation import OwnReservationCheck
 lazy from ganger.why.next_runs.between_runs import with_next_run
@@ -47,7 +47,7 @@ _STAGES_ON_NODE = (Stage.BINDING, Stage.STARTUP)
 
 
 def why(
-    cluster: Cluster,
+    cluster: ClusterView,
     kind: Kind,
     key: str,
     *,
@@ -81,7 +81,7 @@ def why(
 
 
 def why_job(
-    cluster: Cluster,
+    cluster: ClusterView,
     ref: Ref,
     *,
     position: int | None = None,
@@ -122,7 +122,7 @@ def search_budget(
 
 @contextmanager
 def _state_and_time_to_answer(
-    cluster: Cluster, position: int | None, now: int | None, takes_long: Callable[[State], bool]
+    cluster: ClusterView, position: int | None, now: int | None, takes_long: Callable[[State], bool]
 ) -> Iterator[tuple[State, int]]:
     """Yield the cluster state and the time on which an answer is based.
 
@@ -149,7 +149,7 @@ def _state_and_time_to_answer(
 
 
 def _build_explanation(
-    cluster: Cluster, state: State, now: int, concluded: Conclusions, sees: Callable[[str], bool]
+    cluster: ClusterView, state: State, now: int, concluded: Conclusions, sees: Callable[[str], bool]
 ) -> Explanation:
     audience = Audience(concluded.analysis.object.namespace or "", sees)
     gaps = describe_gaps_at(cluster, now, state)
@@ -262,7 +262,7 @@ def _with_startup_until_deletion(
     return replace(placed, status=status, findings=findings, started=end.started)
 
 
-def _before_deletion(cluster: Cluster, kind: Kind, key: str, last: int) -> PastCluster:
+def _before_deletion(cluster: ClusterView, kind: Kind, key: str, last: int) -> PastCluster:
     position = position_before_deletion(cluster, kind, key, last)
     return PastCluster(cluster, cluster.state_at(position), cluster.event(position + 1).at)
 

@@ -1,31 +1,28 @@
-"""One cluster, and the requests to it: each is admitted on the current State, and becomes one batch.
+"""A cluster that can be changed: by requests, by the scheduler's decisions, and by what a recorder observes.
 
-A Cluster reads its log as a FoldedLog (`folded_log.py`), appends as a CommittingLog (`atomic_commit.py`), and
-shows its objects by ObjectViews (`object_views.py`).
+Each method here describes a write, and leaves its transaction to `atomic_commit.py`.
 """
 
 import re
-import uuid
-from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Self
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import cached_property
+from typing import Any
 
-from ganger.domain.errors import Forbidden, PositionConflict, Refused, drop_tracebacks
-from ganger.domain.events.envelope import USER
+from ganger.domain.errors import Expired, PositionConflict, Unfoldable
+from ganger.domain.events import Event, Payload
+from ganger.domain.events.envelope import NO_WRITERS, OBSERVER, SCHEDULER, USER, Writers
 from ganger.domain.events.upcasters import encode_event_for_append
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.state.state import State
+from ganger.domain.scheduling.commit_check import is_still_valid
 from ganger.interpreting.admission.given_objects import ManifestOrModel
-from ganger.store.append import EventBatch
-from ganger.store.errors import DamageFound, StoreError
-from ganger.store.log import EventLog
-from ganger.worker.atomic_commit import AdmittedRequest, CannotFold, CommittingLog
-from ganger.worker.clocks import Clock
-from ganger.worker.folded_log import open_log
-from ganger.worker.object_views import ObjectViews
-lazy from ganger.store.damage import mark_damage_in, remember_damage
-lazy from ganger.store.engine import Store
-lazy from ganger.store.samples import TimelineSampleCache
-lazy from ganger.store.snapshots import Snapshots
+from ganger.store.appending_log import AppendingLog, ExtraWrite
+from ganger.store.errors import CommitConflict
+from ganger.worker.admitted_requests import AdmittedRequests
+from ganger.worker.atomic_commit import Committer, NewBatch, Write
+from ganger.worker.cluster_view import ClusterView
+from ganger.worker.folded_log import snapshot_interval
+lazy from ganger.domain.scheduling.decision import Decision
+lazy from ganger.store.branch import Branch
 lazy from ganger.worker.batch import Batch, Request, RequestOutcome
 
 CLUSTER_NAME = re.compile(r"[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?")
@@ -33,58 +30,16 @@ CLUSTER_NAME_RULE = "must be a lowercase RFC 1123 subdomain, such as 'team-a'"
 """The rule for cluster names, which are part of URL paths."""
 
 
-def random_uid() -> str:
-    return str(uuid.uuid4())
+class Cluster(ClusterView):
+    """A ClusterView with the ways to append to its log. A write has `lock` until it is committed."""
 
+    log: AppendingLog | Branch
+    _log_class = AppendingLog
+    _is_snapshot_due = False
 
-class Cluster(CommittingLog, ObjectViews):
-    """The log of one cluster, its current State, and requests to it. Safe to use from several threads."""
-
-    def __init__(
-        self,
-        log: EventLog,
-        snapshots: Snapshots | None,
-        *,
-        clock: Clock,
-        new_uid: Callable[[], str] = random_uid,
-        samples: TimelineSampleCache | None = None,
-        is_lazy: bool = False,
-    ) -> None:
-        super().__init__(log, snapshots, clock=clock, samples=samples, is_lazy=is_lazy)
-        self._new_uid = new_uid
-
-    @classmethod
-    def open(
-        cls,
-        store: Store,
-        name: str,
-        *,
-        clock: Clock,
-        new_uid: Callable[[], str] = random_uid,
-        verify: bool = False,
-        for_the_past: bool = False,
-        progress: Callable[[int], None] | None = None,
-    ) -> Self:
-        """Open the named cluster in a store, with its State at the end of its log.
-
-        Raises DamageFound if an event that must be folded is damaged. With `for_the_past`, the State ends
-        before that event instead, and `refresh` raises the damage. With `verify`, the whole log is checked
-        first, and damage on which the present state does not rest becomes a note.
-        """
-        log, snapshots, samples = open_log(store, name)
-        cluster = cls(log, snapshots, clock=clock, new_uid=new_uid, samples=samples, is_lazy=True)
-        if verify and (mark := mark_damage_in(log)).is_damaged:
-            if mark.harm:
-                raise DamageFound(mark.describe(name), mark.first_position)
-            cluster.notes.append(mark.describe(name))
-        try:
-            with remember_damage(log):
-                cluster.load_state(progress)
-        except DamageFound as damage:
-            if not for_the_past or (damage.position or 0) <= log.position_before_start():
-                raise
-            cluster.end_state_before(damage)
-        return cluster
+    @cached_property
+    def committer(self) -> Committer:
+        return Committer(self, self._current)
 
     def apply(
         self,
@@ -131,84 +86,122 @@ class Cluster(CommittingLog, ObjectViews):
     def execute_requests[Result](
         self, requests: Sequence[Request[Result]], *, actor: str = USER
     ) -> list[Result | Exception]:
-        """Do as `commit_requests`, and return only the results."""
-        return self.commit_requests(requests, actor=actor)[0]
-
-    def commit_requests[Result](
-        self, requests: Sequence[Request[Result]], *, actor: str = USER
-    ) -> tuple[list[Result | Exception], State]:
         """Carry out independent requests. Each sees the ones before it, and is a batch of its own.
 
         All are committed in one transaction, so that many callers share one sync of the disk. If a request
         fails while it is admitted, encoded or folded, its result is the error, and the others are not
-        affected. Returns the results and the State after them, which the caller may read while it has `lock`.
-        Raises Forbidden for an observed cluster, and StoreError.
+        affected. Raises Forbidden for an observed cluster, and StoreError.
         """
-        unfoldable: dict[int, Exception] = {}
+        admitted = AdmittedRequests(self, requests, actor)
         with self.lock:
-            while True:
-                self.refresh()
+            self.refresh()
+            while admitted.has_changes():  # a dry run or a refusal needs no lock on the log
                 try:
-                    return self.write_in_turn(lambda: self._admit_and_commit(requests, actor, unfoldable))
-                except PositionConflict:
-                    continue
-                except CannotFold as fault:
-                    unfoldable[fault.request] = fault.error  # try again without this request
+                    self._write(Write(admitted.batches))
+                    break
+                except Unfoldable as fault:
+                    admitted.refuse_last(fault)
+        return admitted.results
 
-    def new_batch(self) -> Batch:
-        """An empty batch on the current State."""
-        return Batch(self.state, self.manifest_at, now=self.clock.now(), new_uid=self._new_uid)
+    def append(
+        self,
+        payloads: Sequence[Payload],
+        *,
+        actor: str,
+        cause: int | None = None,
+        epoch: int | None = None,
+        idempotency_key: str | None = None,
+    ) -> list[Event]:
+        """Append `payloads`, which were made for the current State, as one batch.
 
-    def _admit_and_commit[Result](
-        self, requests: Sequence[Request[Result]], actor: str, unfoldable: Mapping[int, Exception]
-    ) -> tuple[list[Result | Exception], State]:
-        if self.is_observed:
-            raise Forbidden(
-                f"{self.describe_observed_cluster()}, so it cannot be changed here: test a change with "
-                "`ganger whatif`"
-            )
-        results, admitted = self._admit_all(requests, actor, unfoldable)
-        if not admitted:
-            return results, self.state
-        committed = self._fold_and_append_atomically(admitted)
-        self._publish(committed)
-        outcomes = [committed.refusals.get(index, result) for index, result in enumerate(results)]
-        return outcomes, committed.state
+        Raises PositionConflict if the log has moved on since the last refresh.
+        """
+        batch = _batch_of(payloads, actor, cause, epoch)._replace(idempotency_key=idempotency_key)
+        position = self.state.position
 
-    def _admit_all[Result](
-        self, requests: Sequence[Request[Result]], actor: str, unfoldable: Mapping[int, Exception]
-    ) -> tuple[list[Result | Exception], list[AdmittedRequest]]:
-        """Admit `requests` in order. Returns the result or error of each, and the events to append."""
-        batch = self.new_batch()
-        results: list[Result | Exception] = []
-        admitted: list[AdmittedRequest] = []
-        at = self.clock.now()
-        for index, request in enumerate(requests):
-            if index in unfoldable:
-                results.append(unfoldable[index])
-                continue
-            mark = batch.savepoint()
-            try:
-                result = request.admit(batch)
-                payloads = [] if request.dry_run else batch.payloads[mark.count :]
-                # With the prefix, a user named "scheduler" is not taken for the scheduler.
-                by = actor if request.user is None else f"{USER}:{request.user}"
-                drafts = [encode_event_for_append(payload, actor=by) for payload in payloads]
-                appended = EventBatch(drafts=drafts, at=at, idempotency_key=request.idempotency_key)
-            except StoreError:  # no fault of this request, and the transaction may have ended
-                raise
-            except Exception as error:  # noqa: BLE001 — raised in the caller's thread
-                if isinstance(error, Refused):  # its frames hold the decoded object
-                    drop_tracebacks(error)
-                results.append(error)
-                batch.roll_back_to(mark)
-                continue
-            results.append(result)
-            if payloads:
-                admitted.append(AdmittedRequest(index, payloads, appended))
-            else:
-                batch.roll_back_to(mark)
-        return results, admitted
+        def require_no_newer_event(head: int) -> None:
+            if head != position:
+                raise PositionConflict(self.log.stream, expected=position, head=head)
+
+        return self._write(Write(lambda: [batch], require_no_newer_event))
+
+    def append_changes(
+        self, act: Callable[[Batch], int | None], *, actor: str, epoch: int | None
+    ) -> list[Event]:
+        """Append what `act` writes into a batch while the log is locked. It returns their cause, if any."""
+
+        def batches() -> Iterator[NewBatch]:
+            batch = self.new_batch()
+            cause = act(batch)
+            yield _batch_of(batch.payloads, actor, cause, epoch)
+
+        return self._write(Write(batches))
+
+    def append_observed(
+        self,
+        payloads: Sequence[Payload],
+        alongside: ExtraWrite | None = None,
+        writers: Mapping[int, Writers] = NO_WRITERS,
+        *,
+        listing: bool = False,
+    ) -> list[Event]:
+        """Append what was observed in a real cluster as one batch, which may be empty.
+
+        It stays true whatever others have appended. `writers` maps the index of a payload to those who wrote
+        its fields. `listing=True` means that more objects of one LIST call follow, which defers snapshots.
+        """
+        drafts = [
+            encode_event_for_append(payload, actor=OBSERVER, writers=writers.get(index))
+            for index, payload in enumerate(payloads)
+        ]
+        return self._write(Write(lambda: [NewBatch(payloads, drafts)], alongside=alongside), listing=listing)
+
+    def commit(
+        self, decision: Decision, then: Iterable[Decision] = (), *, epoch: int | None = None
+    ) -> list[Event]:
+        """Append a decision, if it is still valid after the events that it did not see.
+
+        The decisions in `then` share its transaction, as in `commit_run`. Raises CommitConflict if `decision`
+        is outdated, and StaleEpoch if another worker has taken over.
+        """
+        following = [then]
+
+        def require_valid(head: int) -> None:
+            if head != decision.snapshot and not self._is_still_valid(decision):
+                raise CommitConflict(self.log.stream, snapshot_position=decision.snapshot, head=head)
+
+        def batches() -> Iterator[NewBatch]:
+            yield _batch_of_decision(decision, epoch)
+            # PostgreSQL ends a transaction that waits for a slow decision. So a second try makes none.
+            for each in following.pop() if following else ():
+                yield _batch_of_decision(each, epoch)
+
+        return self._write(Write(batches, require_valid))
+
+    def commit_run(self, decisions: Iterable[Decision], *, epoch: int | None = None) -> list[Event]:
+        """Append decisions that are made while the log is locked, each on the result of the one before it."""
+        return self._write(Write(lambda: (_batch_of_decision(each, epoch) for each in decisions)))
+
+    def _write(self, write: Write, *, listing: bool = False) -> list[Event]:
+        """Commit `write`, and return its events. Then save the samples, and a snapshot if one is due."""
+        with self.lock:
+            events = self.committer.commit(self.log, write)
+            with self.saving_caches():
+                self.past_totals.save_pending()
+            if events:
+                before, every = events[0].position - 1, snapshot_interval(self.state)
+                self._is_snapshot_due |= before // every != self.position // every
+            if self._is_snapshot_due and not listing:
+                self._is_snapshot_due = False
+                self.save_snapshot(self.state)
+            return events
+
+    def _is_still_valid(self, decision: Decision) -> bool:
+        try:
+            unseen = self.read_events(decision.snapshot)
+            return all(is_still_valid(decision, event, self.state) for event in unseen)
+        except Expired:  # some of them were pruned
+            return False
 
     def _execute_one[Result](
         self,
@@ -222,3 +215,12 @@ class Cluster(CommittingLog, ObjectViews):
         if isinstance(result, Exception):
             raise result
         return result
+
+
+def _batch_of(payloads: Sequence[Payload], actor: str, cause: int | None, epoch: int | None) -> NewBatch:
+    drafts = [encode_event_for_append(payload, actor=actor, cause=cause) for payload in payloads]
+    return NewBatch(payloads, drafts, epoch)
+
+
+def _batch_of_decision(decision: Decision, epoch: int | None) -> NewBatch:
+    return _batch_of(decision.payloads, SCHEDULER, decision.cause, epoch)

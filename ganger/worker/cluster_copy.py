@@ -8,16 +8,15 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from itertools import takewhile
 from operator import is_
-from typing import NoReturn
 
-from ganger.domain.errors import CorruptLog
+from ganger.domain.errors import CorruptLog, Unfoldable
 from ganger.domain.events import Event, subjects_of_event
 from ganger.domain.state.state import State
 from ganger.store.chain import LogHead, StoredEvent
 from ganger.store.continued_log import ContinuedLog
 from ganger.store.log import EventLog
 from ganger.worker.clocks import VirtualClock
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.folded_log import FoldedLog
 from ganger.worker.listed_cluster import encode_without_hash
 
@@ -28,11 +27,13 @@ class SimulationError(RuntimeError):
 
 @contextmanager
 def folding_simulated_events() -> Iterator[None]:
-    """Raise SimulationError instead of CorruptLog."""
+    """Raise SimulationError instead of CorruptLog or Unfoldable."""
     try:
         yield
     except CorruptLog as error:
         raise SimulationError(f"in a simulation, {error.fault}") from error
+    except Unfoldable as error:
+        raise SimulationError(f"in a simulation, {error.__cause__}") from error
 
 
 class SubjectIndex:
@@ -62,13 +63,15 @@ class SubjectIndex:
         return self._positions
 
 
-class ClusterCopy(Cluster):
-    """The read-only cluster in which `events` follow those of `source`, and lead to `state`.
+class ClusterCopy(ClusterView):
+    """The cluster in which `events` follow those of `source`, and lead to `state`.
 
     There must be an event. `source` may be a copy itself.
     """
 
-    def __init__(self, source: Cluster, events: Sequence[Event], state: State, index: SubjectIndex) -> None:
+    def __init__(
+        self, source: ClusterView, events: Sequence[Event], state: State, index: SubjectIndex
+    ) -> None:
         earlier: Sequence[Event] = ()
         if isinstance(source, ClusterCopy):
             earlier = source._events[: max(events[0].position - 1 - source.copied_at, 0)]
@@ -78,7 +81,7 @@ class ClusterCopy(Cluster):
         assert self.copied_at + len(self._events) == state.position, "the State belongs to another copy"
         log = _LogOfCopy(self._original.log, self._events, index)
         super().__init__(log, None, clock=VirtualClock(state.at), is_lazy=True)
-        self._state = state
+        self._current.replace(state)
 
     @property
     def original(self) -> FoldedLog:
@@ -108,9 +111,6 @@ class _LogOfCopy(ContinuedLog):
 
     def head(self) -> LogHead:
         return LogHead(self._events[-1].position, b"", self._events[-1].at)
-
-    def append_all(self, *_: object, **__: object) -> NoReturn:
-        raise SimulationError("the log of a copy is read-only")
 
     def _event_at(self, position: int) -> StoredEvent:
         return encode_without_hash(self._events[position - self._branch_point - 1])

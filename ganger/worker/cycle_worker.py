@@ -2,7 +2,7 @@
 
 Each step reads new events of the log, lets the simulated nodes or controllers act, or decides for the first
 entities in the queue. A decision is one batch. If many entities wait, a run of decisions shares one
-transaction. If another process has written in the meantime, the work is done again while that process waits.
+transaction. If another process has outdated a decision, it is made again while that process waits.
 
 `Decider` makes and commits the decisions, for a simulated or a real cluster. `Worker` extends it with the
 kubelets and controllers of a simulated one. Begin with `Worker.step` and `Decider.schedule_due_entities`.
@@ -14,8 +14,8 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final, NamedTuple, Protocol
 
 from ganger.domain.cycle import decide, next_decision_time
-from ganger.domain.errors import GangerError, PositionConflict
-from ganger.domain.events import Event, GroupAttempted, Payload
+from ganger.domain.errors import GangerError
+from ganger.domain.events import Event, GroupAttempted
 from ganger.domain.events.envelope import SCHEDULER
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.gpu.timeouts import next_timeout, timeout_events
@@ -27,9 +27,8 @@ from ganger.worker import kubelet, podgc
 from ganger.worker.clocks import Clock, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.controllers import manager, namespaces
+from ganger.worker.current_state import Listener
 lazy from ganger.worker.batch import Batch
-
-Listener = Callable[[State, Sequence[Event]], None]
 
 _SPARE_STEPS: Final = 10_000
 """The steps that a cluster may take to settle, however few Pods it has."""
@@ -39,7 +38,6 @@ class Schedulable(Protocol):
     """The part of `Cluster` that the scheduler needs: read the State, and commit changes."""
 
     clock: Clock
-    write_turn: FairLock
     jumps: int
     """Grows when the State was replaced, since the log was pruned or the store went back."""
 
@@ -58,15 +56,13 @@ class Schedulable(Protocol):
 
     def refresh(self) -> list[Event]: ...
 
-    def new_batch(self) -> Batch: ...
-
-    def write_in_turn(self, write: Callable[[], bool]) -> bool: ...
-
-    def append(
-        self, payloads: Sequence[Payload], *, actor: str, cause: int | None = None, epoch: int | None = None
+    def append_changes(
+        self, act: Callable[[Batch], int | None], *, actor: str, epoch: int | None
     ) -> list[Event]: ...
 
-    def commit(self, decision: Decision, *, epoch: int | None = None) -> list[Event]: ...
+    def commit(
+        self, decision: Decision, then: Iterable[Decision] = (), *, epoch: int | None = None
+    ) -> list[Event]: ...
 
     def commit_run(self, decisions: Iterable[Decision], *, epoch: int | None = None) -> list[Event]: ...
 
@@ -87,7 +83,7 @@ VIRTUAL_TIME_LIMITS: Final = Limits()
 """For virtual time: the log must not depend on how long a computation takes."""
 
 SERVER_LIMITS: Final = Limits(seconds=0.05)
-"""For a server: other threads wait for the State, and the first entity of a run for its commit."""
+"""For a server: other writers wait for the log, and the first entity of a run for its commit."""
 
 
 class _TimedDecision(NamedTuple):
@@ -130,63 +126,48 @@ class Decider:
 
     def schedule_due_entities(self) -> bool:
         """Schedule the Pods and groups that are due, and commit; False if nothing was due."""
-        began = time.perf_counter()
+        cluster, began = self.cluster, time.perf_counter()
         self.behind = False
-        first = decide(self.cluster.state, self.cluster.clock.now())
+        first = decide(cluster.state, cluster.clock.now())  # the log is not locked yet, so this may be slow
         if first is None:
-            self.cluster.state.nodes.update_columns()  # while nothing is due, to save the next cycle the work
+            cluster.state.nodes.update_columns()  # while nothing is due, to save the next cycle the work
             return False
-        # If the log has grown, `write_in_turn` decides again while other processes wait. For a slow decision,
-        # it is cheaper to check whether their events matter.
-        is_slow = time.perf_counter() - began > self.limits.seconds
-        if is_slow and self._commit_if_still_valid(first, began):
-            self.behind = True
-            return True
+        run = [_TimedDecision(first, began)]
+        following = self._continue_run(run) if cluster.state.queue.has_several_due else ()
         try:
-            return self.cluster.write_in_turn(lambda: self._commit_due_decisions(first, began))
-        except PositionConflict, CommitConflict:
-            # The lock on the log was lost: PostgreSQL ends a transaction that idles during a long decision.
-            # A second try under a lock would end the same way, so this one decides without a lock.
-            self.cluster.refresh()
-            if (decision := decide(self.cluster.state, self.cluster.clock.now())) is not None:
-                self._commit_if_still_valid(decision, began)
-            return True
-
-    def _commit_due_decisions(self, made: Decision, began: float) -> bool:
-        """Commit `made`, or a new decision if the log has grown since, and those that are due after it."""
-        state = self.cluster.state
-        first = made if made.snapshot == state.position else decide(state, self.cluster.clock.now())
-        if first is None:
-            return False
-        # A run of decisions in one transaction saves syncs of the disk. But it is folded before its commit,
-        # so the State must be loaded again if that fails. For one decision, that risk has no gain.
-        if self.limits.decisions == 1 or not state.queue.has_several_due:
-            self._commit_one_decision(first, began)
-            return True
-        run = _DecisionRun(self.cluster, first, began, self.limits)
-        self.cluster.commit_run(run, epoch=self.epoch)
-        self.behind = not run.exhausted
-        self._report_latencies(run.made)
+            events = cluster.commit(first, following, epoch=self.epoch)
+        except CommitConflict:  # decide again under the lock, or a faster process could win for ever
+            run = []
+            events = cluster.commit_run(self._continue_run(run), epoch=self.epoch)
+        self._report_latencies(run, events)
         return True
 
-    def _commit_if_still_valid(self, decision: Decision, began: float) -> bool:
-        """Commit one decision without making other processes wait; False if their events forbid it."""
-        try:
-            self._commit_one_decision(decision, began)
-        except CommitConflict:
-            self.cluster.refresh()
-            return False
-        return True
+    def _continue_run(self, run: list[_TimedDecision]) -> Iterator[Decision]:
+        """Add decisions to those of one transaction. The caller folds each before it asks for the next."""
+        while not (run and self._is_full(run)):
+            began = time.perf_counter()
+            decision = decide(self.cluster.state, self.cluster.clock.now())
+            if decision is None:
+                return
+            run.append(_TimedDecision(decision, began))
+            yield decision
+        self.behind = True
 
-    def _commit_one_decision(self, decision: Decision, began: float) -> None:
-        self.cluster.commit(decision, epoch=self.epoch)
-        self._report_latencies([_TimedDecision(decision, began)])
+    def _is_full(self, run: Sequence[_TimedDecision]) -> bool:
+        """An eviction ends a run, since a victim without a grace period must end before the next decision."""
+        return (
+            len(run) >= self.limits.decisions
+            or sum(len(each.decision.payloads) for each in run) >= self.limits.events
+            or time.perf_counter() - run[0].began > self.limits.seconds
+            or bool(run[-1].decision.victims)
+        )
 
-    def _report_latencies(self, made: Sequence[_TimedDecision]) -> None:
+    def _report_latencies(self, run: Sequence[_TimedDecision], committed: Sequence[Event]) -> None:
         if self._timed is not None:
             now = time.perf_counter()
-            for decision, began in made:
-                self._timed(decision.attempt, now - began)
+            attempts = [each.payload for each in committed if isinstance(each.payload, GroupAttempted)]
+            for attempt, (_, began) in zip(attempts, run, strict=False):  # a lost connection shortens a run
+                self._timed(attempt, now - began)
 
 
 class _Component(NamedTuple):
@@ -245,7 +226,7 @@ class Worker(Decider):
         The first of them that has work gets the step. Once the others have waited for longer than
         `limits.seconds`, each gets a turn, so that a kubelet that always has work cannot starve them.
         """
-        with self.cluster.write_turn, self.cluster.lock:  # with the turn, readers can pass a slow commit
+        with self.cluster.lock:
             self._refresh()
             if self.cluster.is_observed:  # a recorder can begin an empty log at any time
                 return False
@@ -337,30 +318,23 @@ class Worker(Decider):
 
     def _run_if_due(self, component: _Component) -> bool:
         """Let a component act, and commit its changes; False if it had none."""
-        try:
-            if not self._is_due(component):  # before `write_in_turn`, which may lock the log
-                return False
-            return self.cluster.write_in_turn(lambda: self._commit_work(component))
-        except PositionConflict:
-            return True  # the next step tries again
+        has_acted = False
+
+        def act(batch: Batch) -> int | None:
+            nonlocal has_acted
+            if has_acted:  # a transaction was lost, after the work had been taken from the queues
+                self._rebuild_work_queues()
+            has_acted = True
+            # Now that the log is locked, the events of another process may have ended the need.
+            return component.act(batch) if self._is_due(component) else None
+
+        if not self._is_due(component):
+            return False
+        return bool(self.cluster.append_changes(act, actor=component.actor, epoch=self.epoch))
 
     def _is_due(self, component: _Component) -> bool:
         due = component.next_due()
         return due is not None and due <= self.cluster.clock.now()
-
-    def _commit_work(self, component: _Component) -> bool:
-        if not self._is_due(component):  # the events of another process have ended the need
-            return False
-        batch = self.cluster.new_batch()
-        cause = component.act(batch)
-        if not batch.payloads:
-            return False
-        try:
-            self.cluster.append(batch.payloads, actor=component.actor, cause=cause, epoch=self.epoch)
-        except PositionConflict:
-            self._rebuild_work_queues()  # `act` has taken work from them that was not done after all
-            raise
-        return True
 
     def _next_kubelet_time(self) -> int | None:
         return self._kubelet.next_due(self.cluster.state)
@@ -409,40 +383,6 @@ def earliest_time(*moments: int | None) -> int | None:
 def _pod_gc_of(cluster: Schedulable) -> podgc.PodGC | None:
     """Return a Pod garbage collector; None for a cluster without a log, which it must read."""
     return podgc.PodGC(cluster.log) if isinstance(cluster, Cluster) else None
-
-
-class _DecisionRun:
-    """An iterator over the scheduling decisions of one transaction, each made on the updated State.
-
-    `made` lists the decisions with their start times. `exhausted` is set if nothing more is due. Iteration
-    stops after an eviction, since a victim without a grace period must end before the next decision.
-    """
-
-    def __init__(self, cluster: Schedulable, first: Decision, began: float, limits: Limits) -> None:
-        self.made = [_TimedDecision(first, began)]
-        self.exhausted = False
-        self._cluster = cluster
-        self._limits = limits
-
-    def __iter__(self) -> Iterator[Decision]:
-        first = self.made[0]
-        decision: Decision | None = first.decision
-        events = 0
-        while decision is not None:
-            yield decision  # `commit_run` folds it before it asks for the next
-            events += len(decision.payloads)
-            began = time.perf_counter()
-            if (
-                len(self.made) >= self._limits.decisions
-                or events >= self._limits.events
-                or began - first.began > self._limits.seconds
-                or decision.victims
-            ):
-                return
-            decision = decide(self._cluster.state, self._cluster.clock.now())
-            if decision is not None:
-                self.made.append(_TimedDecision(decision, began))
-        self.exhausted = True
 
 
 class Livelock(GangerError):

@@ -1,12 +1,11 @@
 """The log of one cluster, and the State that is folded from it: at its head, or at a past position.
 
-The State is changed in place. If a fold or a commit fails, the State can be ahead of the log. It is then
-dropped, and computed again from a snapshot and the log when it is next read. Snapshots are saved here, too.
+Nothing here appends an event. A long fold saves a snapshot, which is only a cache.
 """
 
 import time
 from bisect import bisect_left
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator
 from contextlib import AbstractContextManager, nullcontext
 from itertools import islice
 
@@ -25,16 +24,14 @@ from ganger.store.errors import (
     StoreWentBack,
     UnreadableSpan,
 )
-from ganger.store.fair_lock import FairLock
 from ganger.store.log import MAX_POSITION, EventLog, before_log_start_error
 from ganger.store.patience import current_patience, limited_patience
 from ganger.store.read_memory import forget_reads
 from ganger.store.saved_states import state_at_start
 from ganger.store.skipped_damage import skip_or_raise, skipped_events
 from ganger.worker.clocks import Clock
-from ganger.worker.lending_lock import LendingLock
+from ganger.worker.current_state import CurrentState, Listener
 from ganger.worker.past_totals import TOTALS_FORMAT, PastTotals, TotalsBetween, sample_while_folding
-lazy from ganger.store.engine import Store
 lazy from ganger.store.samples import TimelineSampleCache
 lazy from ganger.store.snapshots import Snapshots
 
@@ -57,11 +54,7 @@ CACHE_WAIT_S = 0.25
 
 
 class FoldedLog:
-    """A log and its current State. Safe to use from several threads.
-
-    Other threads than the one that writes must own `lock` to read `state`. Listeners are called with durable
-    events only.
-    """
+    """A log and its current State. Safe to use from several threads, which need `lock` to read `state`."""
 
     copied_at: int = MAX_POSITION
     """The last position at which `original` has the same event."""
@@ -78,9 +71,8 @@ class FoldedLog:
         """Fold the log up to its head; with `is_lazy`, only when `state` is first read."""
         self.log = log
         self.clock = clock
-        self.lock = LendingLock()
-        self.write_turn = FairLock()
-        """A writer that takes this before `lock` lends `lock` to readers while it waits for the store."""
+        self._current = CurrentState(self._state_at_or_after, clock)
+        self.lock = self._current.lock
         self.is_served = False
         """Whether a server answers its clients from this object."""
         self.notes: list[str] = []
@@ -100,37 +92,22 @@ class FoldedLog:
         self._damage_after_state: DamageFound | None = None
         self._locked_out: tuple[float, str] | None = None
         """When `refresh` last gave up on a locked store, by the monotonic clock, and the message."""
-        self._is_snapshot_due = False
-        self._listeners: list[Callable[[State, Sequence[Event]], None]] = []
-        self._state: State | None = None
-        self._reload_position = log.head().position
-        """While the State is dropped: the log position for which it will be computed again."""
         if not is_lazy:
-            self.load_state()
+            self._current.replace(self._state_at_or_after(None))
 
-    def load_state(self, progress: Callable[[int], None] | None = None) -> None:
-        """Fold the State now. `progress` gets a position from time to time, and may raise to end the fold."""
-        self._state = self._state_at_or_after(self._reload_position, progress)
-        self.clock.advance_to(self._state.at)
-
-    def listen(self, listener: Callable[[State, Sequence[Event]], None]) -> None:
+    def listen(self, listener: Listener) -> None:
         """Call `listener` with the State and the new events each time there are new events."""
-        self._listeners.append(listener)
+        self._current.listeners.append(listener)
 
-    def unlisten(self, listener: Callable[[State, Sequence[Event]], None]) -> None:
+    def unlisten(self, listener: Listener) -> None:
         """Stop calling `listener`."""
         with self.lock:
-            self._listeners.remove(listener)
+            self._current.listeners.remove(listener)
 
     @property
     def state(self) -> State:
-        """The current State. During `commit_run`, it includes decisions that are not durable yet."""
-        if (state := self._state) is not None:  # read once, since another thread can drop it
-            return state
-        with self.lock:
-            if self._state is None:
-                self._state = self._state_at_or_after(self._reload_position)
-            return self._state
+        """The State after the events that were read last, or written."""
+        return self._current.state
 
     @property
     def original(self) -> FoldedLog:
@@ -150,8 +127,7 @@ class FoldedLog:
     @property
     def position(self) -> int:
         """Return the log position of the State. Never blocks, even while the State is rebuilt."""
-        state = self._state
-        return self._reload_position if state is None else state.position
+        return self._current.position
 
     def refresh(self) -> list[Event]:
         """Apply the log's new events to the State, and return them. Reloads if the store was rolled back."""
@@ -163,7 +139,7 @@ class FoldedLog:
                 self._locked_out = time.monotonic(), str(error)
                 raise
             except Expired:  # the log was pruned, or a window was written into the empty stream
-                self._drop_state(self.position)
+                self._current.drop(self.position)
                 return self.refresh()
             except StoreWentBack:
                 if self.is_recording:
@@ -175,7 +151,13 @@ class FoldedLog:
                 if known is not None and known.position == error.position:
                     raise DamageFound(str(known), known.position) from error
                 raise
-            self._fold_and_publish(events)
+            position = self.position
+            try:
+                self._current.fold(events)
+            except BaseException:
+                self._current.drop(position)
+                raise
+            self._current.notify(events)
             return events
 
     def _raise_if_locked_out_meanwhile(self) -> None:
@@ -184,13 +166,6 @@ class FoldedLog:
             at, message = self._locked_out
             if min(self.lock.owner_waited_since, current_patience().since) < at:
                 raise StoreLocked(message)
-
-    def end_state_before(self, damage: DamageFound) -> None:
-        """Make the State that of the last intact position, so that questions about the past can be asked."""
-        assert damage.position is not None
-        self._damage_after_state = damage
-        self._drop_state(damage.position - 1)
-        self.load_state()
 
     def reload_after_store_rollback(self) -> None:
         """If the store was rolled back, rebuild the State from the log as it is now. Raises StoreError.
@@ -201,14 +176,14 @@ class FoldedLog:
             lost, store = self.log.seen, self.log.store
             if lost.loss is None:
                 return
-            self._drop_state(self.position)
+            self._current.drop(self.position)
             store.recreate_file_if_removed()
-            log, snapshots, samples = open_log(store, self.log.stream)
-            new = FoldedLog(log, snapshots, clock=self.clock, samples=samples)
-            log.on_read = self.log.on_read
+            snapshots, samples = open_caches(self.log)
+            new = FoldedLog(self.log.successor, snapshots, clock=self.clock, samples=samples)
             self.on_state_loaded(new.state)
-            self.log, self._snapshots, self.past_totals = new.log, new._snapshots, new.past_totals
-            self._state, self.lost_head = new.state, lost.head
+            self.log, self._snapshots, self.past_totals = new.log, snapshots, new.past_totals
+            self._current.replace(new.state)
+            self.lost_head = lost.head
             self.jumps += 1
 
     def refresh_if_empty(self) -> None:
@@ -321,44 +296,6 @@ class FoldedLog:
         """Return the events from the log's beginning, which a prune moves, up to the State."""
         return list(self.read_events(self.log.position_before_start(), self.position))
 
-    def _fold_and_publish(self, events: Sequence[Event]) -> None:
-        self._fold_or_drop_state(events)
-        self._notify_and_snapshot(events)
-
-    def _fold_or_drop_state(self, events: Sequence[Event]) -> None:
-        start_position = self.state.position
-        try:
-            self._fold(events)
-        except BaseException:
-            self._drop_state(start_position)
-            raise
-
-    def _drop_state(self, position: int) -> None:
-        """Drop the State, which may be half changed. It is computed again for `position` when it is read."""
-        self._reload_position, self._state = position, None
-        self.past_totals.drop_pending()
-
-    def _fold(self, events: Sequence[Event]) -> None:
-        state = self.state
-        self.clock.advance_to(fold(state, self.past_totals.sample_during_fold(state, events)).at)
-
-    def _notify(self, events: Sequence[Event]) -> None:
-        """Pass `events`, which are durable and folded, to the listeners, and note if a snapshot is due."""
-        if events:
-            for listener in self._listeners:
-                listener(self.state, events)
-            before, every = events[0].position - 1, snapshot_interval(self.state)
-            self._is_snapshot_due |= before // every != self.state.position // every
-
-    def _notify_and_snapshot(self, events: Sequence[Event], *, listing: bool = False) -> None:
-        """Notify the listeners of `events`, and save their samples, and a snapshot if one is due."""
-        with self.saving_caches():
-            self.past_totals.save_pending()
-        self._notify(events)
-        if self._is_snapshot_due and not listing:
-            self._is_snapshot_due = False
-            self.save_snapshot(self.state)
-
     def saving_caches(self) -> AbstractContextManager[None]:
         """Return a context in which a server's writes soon give up on a locked store."""
         return limited_patience(most_s=CACHE_WAIT_S) if self.is_served else nullcontext()
@@ -376,8 +313,12 @@ class FoldedLog:
         except (StoreError, DamagedEvent) as error:
             self.notes.append(f"no snapshot was saved at position {state.position}: {error}")
 
-    def _state_at_or_after(self, position: int, progress: Callable[[int], None] | None = None) -> State:
-        """The State at `position`, or at the beginning of the log if that is later."""
+    def _state_at_or_after(
+        self, position: int | None, progress: Callable[[int], None] | None = None
+    ) -> State:
+        """The State at `position`, or at the beginning of the log if that is later. None means the head."""
+        if position is None:
+            position = self.log.head().position
         while True:
             try:
                 return self._fold_from_snapshot(position, progress)
@@ -421,13 +362,11 @@ class FoldedLog:
             return first_state(self.log)
 
 
-def open_log(store: Store, name: str) -> tuple[EventLog, Snapshots, TimelineSampleCache]:
-    """Return the log of the cluster `name`, with the snapshots and the samples that are stored beside it."""
-    log = EventLog(store, name, is_followed=True)
+def open_caches(log: EventLog) -> tuple[Snapshots, TimelineSampleCache]:
+    """Return the snapshots and the samples that are stored beside `log`."""
     return (
-        log,
-        Snapshots(store, name, format=SNAPSHOT_FORMAT),
-        TimelineSampleCache(store, name, format=TOTALS_FORMAT),
+        Snapshots(log.store, log.stream, format=SNAPSHOT_FORMAT),
+        TimelineSampleCache(log.store, log.stream, format=TOTALS_FORMAT),
     )
 
 

@@ -15,12 +15,12 @@ from ganger.domain.events.envelope import NO_WRITERS, OBSERVER, Draft, Writers, 
 from ganger.domain.events.upcasters import encode_event_for_append
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
-from ganger.store.appending_log import ExtraWrite
+from ganger.store.appending_log import AppendingLog
 from ganger.store.beginnings import LogStart
 from ganger.store.chain import EMPTY_HEAD, LogHead, StoredEvent
 from ganger.store.log import MAX_POSITION, PAGE, EventLog
 from ganger.worker.clocks import Clock
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 lazy from ganger.store.engine import Store
 
 
@@ -42,9 +42,10 @@ class UnwrittenLog(EventLog):
     def store(self) -> Store:  # type: ignore[override]  # it is never assigned
         if self._store is None:
             self._store = self._opened()
+            written = AppendingLog(self._store, self.stream)
             for at, together in groupby(self.events, key=lambda event: event.at):
                 while part := list(islice(together, PAGE)):
-                    self.append([_draft_of(event) for event in part], at=at)
+                    written.append([_draft_of(event) for event in part], at=at)
         return self._store
 
     @contextmanager
@@ -140,7 +141,7 @@ def _draft_of(event: Event) -> Draft:
     return encode_event_for_append(event.payload, actor=OBSERVER, writers=event.writers)
 
 
-class ListedCluster(Cluster):
+class ListedCluster(ClusterView):
     """An observed cluster whose log stays in memory, without snapshots. Fill it first, then query it."""
 
     def __init__(self, opened: Callable[[], Store], name: str, *, clock: Clock) -> None:
@@ -149,12 +150,7 @@ class ListedCluster(Cluster):
         super().__init__(log, None, clock=clock)
 
     def append_observed(
-        self,
-        payloads: Sequence[Payload],
-        alongside: ExtraWrite | None = None,
-        writers: Mapping[int, Writers] = NO_WRITERS,
-        *,
-        listing: bool = False,
+        self, payloads: Sequence[Payload], *, writers: Mapping[int, Writers] = NO_WRITERS
     ) -> list[Event]:
         at = self.clock.now()
         first = self.position + 1
@@ -162,7 +158,7 @@ class ListedCluster(Cluster):
             Event(first + index, at, each, OBSERVER, writers.get(index))
             for index, each in enumerate(payloads)
         ]
-        self._fold(events)
+        self._current.fold(events)
         self._events += events
         return events
 

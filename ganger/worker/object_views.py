@@ -1,14 +1,14 @@
 """Objects as Kubernetes shows them: the manifest from the log, with the current state added."""
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Any, ClassVar
 
 import msgspec
 from msgspec import UNSET, Raw, UnsetType
 
-from ganger.domain.errors import CorruptLog, Expired
+from ganger.domain.errors import CorruptLog
 from ganger.domain.events import Added, Deletion, Event, PodAdded, PodUpdated, Updated
-from ganger.domain.kube.kinds import NAMESPACE, PRIORITY_CLASS, Kind
+from ganger.domain.kube.kinds import NAMESPACE, PRIORITY_CLASS
 from ganger.domain.kube.pod_affinity import NAME_LABEL
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.nodes.plugins.claims.extended_resources import extended_claim_status
@@ -18,11 +18,9 @@ from ganger.domain.state.conditions import with_current_condition
 from ganger.domain.state.gating import is_in_gang_of_its_label
 from ganger.domain.state.group_terms import terms_in, with_terms
 from ganger.domain.state.state import State
-from ganger.domain.state.stored_manifests import MANIFESTS_AT_A_TIME
 from ganger.interpreting.admission.api_types.meta import DEFAULT_NAMESPACE
 from ganger.interpreting.admission.priority import SYSTEM_CLASSES, SYSTEM_DESCRIPTIONS
 from ganger.interpreting.describing.term_changes import with_terms_beside
-from ganger.worker.folded_log import FoldedLog
 
 Record = Pod | Group | NodeRecord | StoredObject
 
@@ -87,91 +85,6 @@ def _decode_manifest(event: Event, combine: Callable[[Raw, Raw | UnsetType], Raw
         manifest: dict[str, Any] = msgspec.json.decode(combine(payload.object, terms_in(payload)))
         return manifest
     raise CorruptLog(f"{type(payload).__name__} contains no manifest", position=event.position)
-
-
-class ObjectViews(FoldedLog):
-    """A FoldedLog that returns its objects as the Kubernetes API would show them."""
-
-    def count(self, kind: Kind) -> int:
-        """Count the objects of a kind. Never blocks; 0 while the State is computed again."""
-        state = self._state
-        return 0 if state is None else len(records_of(state, kind.name))
-
-    def manifest_at(self, position: int) -> dict[str, Any]:
-        """The manifest in the event at `position`. Raises CorruptLog if it has none."""
-        return manifest_in(self.event(position))
-
-    def manifests_at(
-        self, positions: Collection[int], read: Callable[[Event], dict[str, Any]] = manifest_in
-    ) -> dict[int, dict[str, Any]]:
-        """The manifests at `positions`. Raises CorruptLog if an event has none, Expired if it is gone."""
-        found = {position: read(each) for position, each in self.events_at(positions).items()}
-        missing = set(positions).difference(found)
-        if missing:
-            raise Expired(f"there is no event at position {min(missing)}")
-        return found
-
-    def get_object(
-        self, kind: Kind, key: str, state: State | None = None, now: int | None = None
-    ) -> dict[str, Any] | None:
-        """The object as Kubernetes shows it, now or in `state` at `now`; None if it does not exist.
-
-        The default of `now` for a past State is the time of its last event.
-        """
-        then = self.state if state is None else state
-        record = visible_record_of(then, kind.name, key)
-        if record is None:
-            return None
-        manifest = (
-            record.body if isinstance(record, BuiltInObject) else object_in(self.event(record.manifest))
-        )
-        count = pdb_statuses_of(then, kind.name, [key]).get(key)
-        return as_api_object(
-            self.record_as_of(record, state, now), manifest, count, is_real=then.observed is not None
-        )
-
-    def record_as_of(self, record: Visible, state: State | None = None, now: int | None = None) -> Visible:
-        """Return the record with a Pod's time-dependent condition as of `now` (default: the State's time)."""
-        if now is None:
-            now = self.clock.now() if state is None else state.at
-        return with_time_based_condition(self.state if state is None else state, record, now)
-
-    def list_objects(
-        self,
-        kind: Kind,
-        *,
-        namespace: str | None = None,
-        state: State | None = None,
-        now: int | None = None,
-    ) -> list[dict[str, Any]]:
-        """Return all objects of a kind as Kubernetes shows them, now or in a past State, sorted by key."""
-        then = self.state if state is None else state
-        records = visible_records_of(then, kind.name)
-        wanted = [
-            self.record_as_of(record, state, now)
-            for key, record in sorted(records.items())
-            if namespace is None or key.startswith(f"{namespace}/")
-        ]
-        return list(
-            self.render_records(wanted, pdb_statuses_of(then, kind.name, [each.key for each in wanted]))
-        )
-
-    def render_records(
-        self, records: Sequence[Visible], counts: Mapping[str, BudgetCounts]
-    ) -> Iterator[dict[str, Any]]:
-        """The objects of `records` as Kubernetes shows them, in the same order, read page by page.
-
-        `counts` has the computed status of PodDisruptionBudgets without a status, by key.
-        """
-        is_real = self.state.observed is not None
-        for start in range(0, len(records), MANIFESTS_AT_A_TIME):
-            page = records[start : start + MANIFESTS_AT_A_TIME]
-            manifests = self.manifests_at(
-                [record.manifest for record in page if not isinstance(record, BuiltInObject)], object_in
-            )
-            for record in page:
-                manifest = record.body if isinstance(record, BuiltInObject) else manifests[record.manifest]
-                yield as_api_object(record, manifest, counts.get(record.key), is_real=is_real)
 
 
 def record_of(state: State, kind: str, key: str) -> Record | None:

@@ -19,7 +19,7 @@ from itertools import count
 from threading import Condition, Event, Thread
 from typing import Final
 
-from ganger.domain.errors import CorruptLog, GangerError
+from ganger.domain.errors import CorruptLog, GangerError, Unfoldable
 from ganger.domain.kube.times import SECOND
 from ganger.store.engine import Store
 from ganger.store.errors import LeaseHeld, NotAStore, StaleEpoch, StoreDamaged, StoreError, StoreUpgraded
@@ -54,7 +54,13 @@ are then decided in one run, which shares one sync of the disk."""
 _BACKOFF_RANGE_S: Final = (1.0, 15.0)
 """How long the worker of a cluster pauses after an error: the first time, and at most."""
 
-FATAL_ERRORS: Final[tuple[type[Exception], ...]] = (CorruptLog, StoreDamaged, NotAStore, StoreUpgraded)
+FATAL_ERRORS: Final[tuple[type[Exception], ...]] = (
+    CorruptLog,
+    Unfoldable,
+    StoreDamaged,
+    NotAStore,
+    StoreUpgraded,
+)
 """Errors that a retry cannot fix. After any other error the worker tries again."""
 
 _SEARCH_ITEM: Final = ""
@@ -288,8 +294,7 @@ class Pool:
             return self._record_idle_cluster(job, worker)
         job.settled_s = None
         # Continue at once, unless a caller is using the cluster and the worker is not behind.
-        is_in_use = worker.cluster.write_turn.is_locked or worker.cluster.lock.is_locked
-        if not is_in_use or worker.behind:
+        if not worker.cluster.lock.is_locked or worker.behind:
             return 0.0
         self._work_queue.postpone(name, _YIELD_S)
         return None

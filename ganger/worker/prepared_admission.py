@@ -13,13 +13,13 @@ from ganger.domain.errors import BadRequest, Invalid, Refused, drop_tracebacks
 from ganger.domain.kube.version_rules import ClusterVersion
 from ganger.domain.objects import PriorityClassFacts
 from ganger.worker.batch import ObjectRead, RequestView
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 
 class PreparedAdmission[Result]:
     """Runs `admit` on `cluster` at once. A later call gives that result, or runs it again on a newer view."""
 
-    def __init__(self, admit: Callable[[RequestView], Result], cluster: Cluster) -> None:
+    def __init__(self, admit: Callable[[RequestView], Result], cluster: ClusterView) -> None:
         cluster.refresh()
         self._admit = admit
         self._reads = _NotedReads(cluster)
@@ -42,7 +42,7 @@ class PreparedAdmission[Result]:
 class _NotedReads:
     """A RequestView that makes each read under the cluster's `lock`, and notes it with its answer."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: ClusterView) -> None:
         self._cluster = cluster
         self._noted: list[tuple[Callable[[RequestView], object], object]] = []
 
@@ -74,7 +74,7 @@ class _NotedReads:
         return self._note(lambda view: view.has_child_groups(composite))
 
     def _note[Seen](self, read: Callable[[RequestView], Seen]) -> Seen:
-        with self._cluster.lock:  # an earlier State may have been dropped, with uncommitted events in it
+        with self._cluster.lock:
             seen = read(self._cluster.new_batch())
         self._noted.append((read, seen))
         return seen

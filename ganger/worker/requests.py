@@ -45,7 +45,7 @@ class RequestBatcher:
     """
 
     def __init__(self, cluster: Cluster, threads: Executor) -> None:
-        self._cluster = cluster
+        self.cluster = cluster
         self._threads = threads
         self._waiting: deque[_PendingRequest] = deque()
         self._changed = threading.Condition()
@@ -107,8 +107,9 @@ class RequestBatcher:
 
     def _execute_and_answer(self, group: list[_PendingRequest]) -> None:
         try:
-            with self._write_turn(group[0]), self._cluster.lock:
-                results, state = self._cluster.commit_requests([pending.request for pending in group])
+            with self._write_turn(group[0]):
+                results = self.cluster.execute_requests([pending.request for pending in group])
+                state = self.cluster.state
                 answers = [self._build_reply(state, *pair) for pair in zip(group, results, strict=True)]
         except Exception as error:  # noqa: BLE001 — raised in every caller's thread
             if isinstance(error, StoreLocked | StoreUnavailable):
@@ -128,22 +129,23 @@ class RequestBatcher:
     @contextmanager
     def _write_turn(self, oldest: _PendingRequest) -> Iterator[None]:
         """Wait for the cluster's worker. Raises StoreLocked if it still waits for the store in the end."""
-        cluster = self._cluster
+        cluster = self.cluster
 
         def seconds_left() -> float:
-            return max(self._seconds_left(oldest), 2 * SLACK_S - cluster.lock.offered_for_s)
+            in_store_s = max(time.monotonic() - cluster.committer.began_s, 0)
+            return max(self._seconds_left(oldest), 2 * SLACK_S - in_store_s)
 
-        if not cluster.write_turn.acquire(seconds_left):
+        if not cluster.lock.acquire(seconds_left):
             raise StoreLocked(f"the store {cluster.log.store.where} is locked, or does not answer: try again")
         try:
-            with limited_patience(since=max(oldest.arrival_s, cluster.last_write_s)):
+            with limited_patience(since=max(oldest.arrival_s, cluster.committer.committed_s)):
                 yield
         finally:
-            cluster.write_turn.release()
+            cluster.lock.release()
 
     def _seconds_left(self, pending: _PendingRequest) -> float:
-        timeout_s = self._cluster.log.store.backend.lock_timeout_s
-        return Patience(pending.arrival_s).seconds_left(timeout_s, self._cluster.last_write_s)
+        timeout_s = self.cluster.log.store.backend.lock_timeout_s
+        return Patience(pending.arrival_s).seconds_left(timeout_s, self.cluster.committer.committed_s)
 
     def _take_overdue_requests(self) -> list[_PendingRequest]:
         overdue = []
@@ -169,7 +171,7 @@ class RequestBatcher:
         is_dry_run = pending.request.dry_run
         if outcome.object is None or (is_dry_run and outcome.change == "created"):
             return outcome.object
-        cluster, kind, key = self._cluster, outcome.kind.name, outcome.key
+        cluster, kind, key = self.cluster, outcome.kind.name, outcome.key
         now = cluster.clock.now()
         if outcome.change == "terminating" and not is_dry_run:
             return cluster.get_object(outcome.kind, key, state, now)

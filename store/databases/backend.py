@@ -26,8 +26,7 @@ class DiskUsage(msgspec.Struct, frozen=True):
 class Backend(Protocol):
     """The operations that SQLite and PostgreSQL implement differently. Callers begin the transactions.
 
-    `reader` is the engine for snapshot reads, `writer` the one for writes. `unlocked_limit` is the most
-    events that `write_if_head_unchanged` accepts; 0 if it is unsupported. `clock` is the SQL query for the
+    `reader` is the engine for snapshot reads, `writer` the one for writes. `clock` is the SQL query for the
     database's time in microseconds; None if the database uses the local clock. `lock_timeout_s` is how long a
     write waits for a lock.
     """
@@ -35,7 +34,6 @@ class Backend(Protocol):
     engine: Engine
     reader: Engine
     writer: Engine
-    unlocked_limit: int
     clock: str | None
     lock_timeout_s: float
 
@@ -72,10 +70,6 @@ class Backend(Protocol):
 
     def needs_later_release(self, connection: Connection) -> bool:
         """Return whether a row of the table `requirements` forbids this program to use the store."""
-        ...
-
-    def write_if_head_unchanged(self, rows: RowsToWrite) -> bool:
-        """Write the rows in one round trip, without a lock; False if the stream has changed meanwhile."""
         ...
 
     def erase_deleted_rows(self) -> str | None:

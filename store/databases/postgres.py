@@ -1,4 +1,4 @@
-"""PostgreSQL: many machines, row locks, COPY for bulk and one round trip for a few events.
+"""PostgreSQL: many machines, row locks, COPY for bulk and one statement for a few events.
 
 Each append notifies the store's channel when it commits, and a `AppendListener` reports these changes.
 """
@@ -72,9 +72,6 @@ POOL_SIZE: Final = 8
 MAX_WRITERS: Final = POOL_SIZE - 2
 """The other connections stay free for reads, however many writes wait for a lock."""
 
-AUTOCOMMIT_POOL_SIZE: Final = 4
-"""Connections for appends that are a single statement."""
-
 POOL_TIMEOUT_S: Final = 10
 
 LOCK_TIMEOUT_S: Final = 12
@@ -107,7 +104,6 @@ _SET_CONFIG: Final = f"""
 SELECT set_config(name, wanted.value, %s)
 FROM unnest(%s::text[], %s::text[]) AS wanted (name, value) JOIN pg_settings USING (name)
 WHERE CASE name
-    WHEN 'default_transaction_isolation' THEN true
     WHEN 'client_encoding' THEN setting <> 'UTF8'
     WHEN 'synchronous_commit' THEN source <> 'client' AND 'off' IN (setting, wanted.value)
     ELSE NOT {_IS_CHOSEN}
@@ -264,7 +260,6 @@ def _parse_notify_payload(payload: str) -> tuple[str, int]:
 
 
 class PostgreSQL:
-    unlocked_limit = MIN_COPY_EVENTS - 1
     clock: str | None = "SELECT (extract(epoch FROM clock_timestamp()) * 1000000)::bigint"
 
     def __init__(self, url: URL, *, durable: bool) -> None:
@@ -273,7 +268,6 @@ class PostgreSQL:
         self._writer_slots = threading.Semaphore(MAX_WRITERS)
         self._settings = {
             **SESSION_SETTINGS,
-            "default_transaction_isolation": "read committed",  # for the appends that are a single statement
             "client_encoding": "UTF8",
             "synchronous_commit": "local" if durable else "off",
         }
@@ -287,24 +281,13 @@ class PostgreSQL:
         )
         self.reader: Engine = self.engine.execution_options(isolation_level="REPEATABLE READ")
         self.writer = self.engine
-        # A separate pool in autocommit mode: switching it on and off for each append would cost time.
-        self._single = create_engine(
-            url,
-            isolation_level="AUTOCOMMIT",
-            pool_reset_on_return=None,
-            pool_size=AUTOCOMMIT_POOL_SIZE,
-            max_overflow=0,
-            pool_timeout=POOL_TIMEOUT_S,
-        )
-        for engine in (self.engine, self._single):
-            event.listen(engine, "connect", _check_encoding, insert=True)  # before SQLAlchemy's queries
-            event.listen(engine, "connect", self._set_up_connection)
-            event.listen(engine, "checkout", _invalidate_pool_if_closed)
+        event.listen(self.engine, "connect", _check_encoding, insert=True)  # before SQLAlchemy's queries
+        event.listen(self.engine, "connect", self._set_up_connection)
+        event.listen(self.engine, "checkout", _invalidate_pool_if_closed)
         event.listen(self.engine, "begin", self._apply_settings_behind_pooler)
 
     def close(self) -> None:
         self.engine.dispose()
-        self._single.dispose()
 
     def read_transaction(self) -> AbstractContextManager[Connection]:
         return self.reader.begin()
@@ -384,10 +367,6 @@ class PostgreSQL:
     def needs_later_release(self, connection: Connection) -> bool:
         return bool(connection.exec_driver_sql(UNMET_REQUIREMENTS).all())
 
-    def write_if_head_unchanged(self, rows: RowsToWrite) -> bool:
-        with self._single.connect() as connection:
-            return _write_in_one_statement(connection, rows)
-
     def erase_deleted_rows(self) -> None:
         """Do nothing: only the administrator can rewrite the tables and remove the server's WAL."""
 
@@ -431,7 +410,6 @@ class PostgreSQL:
         self.lock_timeout_s = lock_timeout_ms / 1000 or math.inf
         pooled = pid != connection.info.backend_pid
         if pooled:
-            self.unlocked_limit = 0  # a single statement would run with the settings of a shared session
             connection.prepare_threshold = None
         else:
             connection.execute(_SET_CONFIG, self._session_settings_sql_args(local=False))

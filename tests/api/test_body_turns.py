@@ -160,7 +160,7 @@ def large_pod(name):
 def test_large_writes_wait_for_their_turn_and_small_ones_pass_them(api, paused, method):
     go_on, begun = paused
     if method == "PATCH":
-        api.served.cluster.apply([large_pod("p")])
+        api.served.requests.cluster.apply([large_pod("p")])
 
     def write(client, number):
         if method == "POST":

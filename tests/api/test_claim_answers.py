@@ -68,7 +68,7 @@ def _check_pod(pod: Pod, answer: dict[str, Any]) -> None:
 
 def test_a_gang_which_waits_for_its_volume_has_not_started(api: Api) -> None:
     gang = group("g", 1), disk_user("p", "x", group="g")
-    api.served.cluster.apply([*GPU_NODE, delayed_class("broken"), disk_claim("x", "broken"), *gang])
+    api.served.requests.cluster.apply([*GPU_NODE, delayed_class("broken"), disk_claim("x", "broken"), *gang])
     api.settle()
     for path in ("/namespaces/default/pods/p", "/namespaces/default/podgroups/g"):
         answer = api.get(f"/ganger/v1{path}/why")

@@ -32,7 +32,7 @@ def test_accepts_gzip_only_if_header_lists_it_with_nonzero_quality(
 
 
 def test_long_lists_and_pages_are_compressed_for_those_who_accept_it(api: Api) -> None:
-    api.served.cluster.apply([node(f"n{number:03}") for number in range(200)])
+    api.served.requests.cluster.apply([node(f"n{number:03}") for number in range(200)])
     for path in (NODES, "/ui/nodes"):
         plain = api.client.get(path, headers={"Accept-Encoding": "identity"})
         short = api.client.get(path, headers={"Accept-Encoding": "gzip"})

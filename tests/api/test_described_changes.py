@@ -57,7 +57,7 @@ def recording(tmp_path):
 @pytest.fixture
 def recorded(api, recording):
     with open_file_source(recording, recording.name, ReadTally()) as source:
-        write_sources_to_log(api.served.cluster, api.clock, [source])
+        write_sources_to_log(api.served.requests.cluster, api.clock, [source])
     return api
 
 

@@ -39,7 +39,7 @@ def test_export_streams_in_chunks_and_concurrent_exports_get_429(
     async def send(message: Message) -> None:
         if message.get("body"):
             pieces.append(message["body"])
-            api.served.cluster.apply([pod(f"late-{len(pieces)}")])
+            api.served.requests.cluster.apply([pod(f"late-{len(pieces)}")])
             await api.app(dict(SCOPE), asyncio.Queue[Message]().get, note_status)
 
     asyncio.run(api.app(dict(SCOPE), asyncio.Queue[Message]().get, send))

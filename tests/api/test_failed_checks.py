@@ -45,7 +45,7 @@ def errors(request, monkeypatch):
 
 @pytest.fixture
 def cluster(api):
-    api.served.cluster.apply([node("n", cpu="1"), pod("train", cpu="2"), pod("tune", cpu="2")])
+    api.served.requests.cluster.apply([node("n", cpu="1"), pod("train", cpu="2"), pod("tune", cpu="2")])
     api.settle()
     return api.served.cluster
 

@@ -13,7 +13,7 @@ HISTORY = f"{GANGER_V1}/namespaces/default/podgroups/big/history"
 
 
 def _wait(api, seconds):
-    Worker(api.served.cluster).advance(api.clock, api.clock.now() + seconds * SECOND)
+    Worker(api.served.requests.cluster).advance(api.clock, api.clock.now() + seconds * SECOND)
 
 
 @pytest.fixture
@@ -123,7 +123,7 @@ def test_a_gang_that_was_preempted_twenty_times_has_a_short_story(api):
 
 @pytest.mark.slow
 def test_history_separates_recreated_objects_of_the_same_name_by_uid(api):
-    cluster, uids = api.served.cluster, []
+    cluster, uids = api.served.requests.cluster, []
     for _ in range(3):
         cluster.apply([group("big", 2), pod("a", group="big")])
         uids.append(api.get(f"{GROUPS}/big")["metadata"]["uid"])
@@ -154,17 +154,17 @@ def test_history_separates_recreated_objects_of_the_same_name_by_uid(api):
 
 @pytest.mark.parametrize("order", ["oldest", "newest"])
 def test_the_etag_of_a_page_changes_with_a_new_event(api, order):
-    api.served.cluster.apply([group("big", 2)])
+    api.served.requests.cluster.apply([group("big", 2)])
     tag = api.client.get(f"{HISTORY}?order={order}").headers["etag"]
-    api.served.cluster.apply([pod("a", group="big")])
+    api.served.requests.cluster.apply([pod("a", group="big")])
     assert api.client.get(f"{HISTORY}?order={order}", headers={"if-none-match": tag}).status_code == 200
 
 
 def test_the_etag_of_a_full_page_changes_when_a_next_page_begins(api):
-    api.served.cluster.apply([group("big", 2)])
+    api.served.requests.cluster.apply([group("big", 2)])
     tag = api.client.get(f"{HISTORY}?limit=1").headers["etag"]
     assert api.client.get(f"{HISTORY}?limit=1", headers={"if-none-match": tag}).status_code == 304
-    api.served.cluster.apply([pod("a", group="big")])
+    api.served.requests.cluster.apply([pod("a", group="big")])
     assert api.get(f"{HISTORY}?limit=1", **{"if-none-match": tag})["next"] is not None
 
 
@@ -179,14 +179,16 @@ def test_the_etag_of_a_full_page_changes_when_a_next_page_begins(api):
     ],
 )
 def test_invalid_history_query_returns_400_naming_the_parameter(api, query):
-    api.served.cluster.apply([group("big", 1)])
+    api.served.requests.cluster.apply([group("big", 1)])
     code, _, message = api.refused("GET", f"{HISTORY}?{query}")
     assert code == 400
     assert query.partition("=")[0] in message
 
 
 def test_a_tenant_gets_no_name_of_another_namespace(waited, tmp_path):
-    waited.served.cluster.apply([pod("zzwaits", cpu="500", namespace="other"), pod("mine", cpu="500")])
+    waited.served.requests.cluster.apply(
+        [pod("zzwaits", cpu="500", namespace="other"), pod("mine", cpu="500")]
+    )
     _wait(waited, 1)
     require_tokens(waited, tmp_path, ada={"namespaces": ["default"]}, root={"namespaces": ["*"]})
     for url in (f"{GANGER_V1}/nodes/n1/history?view=story", f"{GANGER_V1}/why"):
@@ -200,12 +202,12 @@ def test_a_tenant_gets_no_name_of_another_namespace(waited, tmp_path):
 
 
 def test_if_none_match_with_a_star_matches_any_page(api):
-    api.served.cluster.apply([group("big", 2)])
+    api.served.requests.cluster.apply([group("big", 2)])
     assert api.client.get(HISTORY, headers={"if-none-match": "*"}).status_code == 304
 
 
 def test_only_a_period_that_has_not_begun_gets_a_note(api):
-    api.served.cluster.apply([group("big", 2)])
+    api.served.requests.cluster.apply([group("big", 2)])
     assert api.get(f"{HISTORY}?view=entries&since=2026-01-01T00:00:00Z")["notes"] == []
     for view in ("entries", "story"):
         (note,) = api.get(f"{HISTORY}?view={view}&since=2036-01-01T00:00:00Z")["notes"]

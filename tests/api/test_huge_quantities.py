@@ -52,8 +52,8 @@ def test_gang_with_huge_requests_is_stuck(api, resource, amount):
     pods = [pod(name, group="g") for name in "ab"]
     for each in pods:
         each["spec"]["containers"][0]["resources"] = {"limits": {resource: amount}}
-    api.served.cluster.configure(yaml.safe_load((REPO / "examples/policy-gpu.yaml").read_text()))
-    api.served.cluster.apply([node("n", gpu=8), group("g", 2), *pods])
+    api.served.requests.cluster.configure(yaml.safe_load((REPO / "examples/policy-gpu.yaml").read_text()))
+    api.served.requests.cluster.apply([node("n", gpu=8), group("g", 2), *pods])
     api.settle()
     assert _ask_all_questions(api) == {"g": "stuck"}
 
@@ -79,5 +79,5 @@ def test_real_cluster_with_huge_quantities_is_explained(api, tmp_path, saved, wh
     file = tmp_path / "cluster.json"
     file.write_text(json.dumps(_with_amount(objects, FIELDS[where], "1e30")))
     with open_file_source(file, file.name, ReadTally()) as source:
-        write_sources_to_log(api.served.cluster, api.clock, [source])
+        write_sources_to_log(api.served.requests.cluster, api.clock, [source])
     assert _ask_all_questions(api)

@@ -83,7 +83,7 @@ def test_ndjson_log_is_whole_or_links_to_its_rest(
 ) -> None:
     monkeypatch.setattr("ganger.api.log_stream.PAGE", 7)
     for number in range(130):
-        api.served.cluster.apply([pod(f"p{number}")])
+        api.served.requests.cluster.apply([pod(f"p{number}")])
     expected = api.get(f"{GANGER_V1}/log?limit=1000&{query}")["items"]
     ndjson = {"Accept": "application/x-ndjson"}
     whole = api.client.get(f"{GANGER_V1}/log?{query}", headers=ndjson)

@@ -63,7 +63,7 @@ def test_stream_filtered_by_subjects_sends_each_matching_event_once(
     api_on_both: Api, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("ganger.api.log_stream.PAGE", 2)
-    cluster, tail = api_on_both.served.cluster, api_on_both.served.tail
+    cluster, tail = api_on_both.served.requests.cluster, api_on_both.served.tail
     for each in (group("g", min_count=9), pod("a", group="g"), pod("b", group="g"), node("x"), node("n")):
         cluster.apply([each])
 
@@ -94,7 +94,7 @@ def test_log_pages_filtered_by_type_have_each_matching_event_once(
     monkeypatch.setattr("ganger.api.log_stream.TYPE_SCAN_RANGE", 3)
     members = [pod(name, group="g") for name in "abc"]
     for each in (node("x"), group("g", min_count=9), *members, pod("d"), node("y"), group("h"), pod("e")):
-        api_on_both.served.cluster.apply([each])
+        api_on_both.served.requests.cluster.apply([each])
     wanted = [
         each
         for each in api_on_both.get(f"{GANGER_V1}/log")["items"]

@@ -14,7 +14,7 @@ OURS = f"{GANGER_V1}/namespaces/default"
 def _rejected(api):
     job = expand_job(jobs.job(5, jobs.GANG))
     large = [pod("g-0", cpu="99", group="g"), pod("lone", cpu="99")]
-    api.served.cluster.apply([node("n1"), group("g", 1), *large, *job.objects, *job.pods])
+    api.served.requests.cluster.apply([node("n1"), group("g", 1), *large, *job.objects, *job.pods])
     api.settle()
 
 

@@ -20,7 +20,7 @@ OBJECTS = [node("n", gpu=1), group("g", 1), pod("g-0", gpu=8, group="g")]
 
 
 def _record_for_eight_minutes(api: Api, *, says_stop: bool = False) -> RecordWriter:
-    writer = RecordWriter(api.served.cluster, "uid", "scheduling")
+    writer = RecordWriter(api.served.requests.cluster, "uid", "scheduling")
     writer.write(list(map(seen, OBJECTS)), {"pods": "1"})
     api.clock.advance_to(NOW + 8 * MINUTE)
     stop = NotWatched(cause="stopped", kinds=("nodes", "pods"), since=api.clock.now())
@@ -58,7 +58,7 @@ def _page_text(api: Api, path: str) -> str:
 
 @pytest.mark.slow
 def test_answers_of_a_simulation_follow_the_clock_without_new_events(api: Api) -> None:
-    api.served.cluster.apply(OBJECTS)
+    api.served.requests.cluster.apply(OBJECTS)
     api.settle()
     for minutes in (8, 9):
         api.clock.advance_to(NOW + minutes * MINUTE)
@@ -66,7 +66,7 @@ def test_answers_of_a_simulation_follow_the_clock_without_new_events(api: Api) -
 
 
 def test_story_on_a_page_of_the_past_counts_until_the_time_of_the_page(api: Api) -> None:
-    api.served.cluster.apply(OBJECTS)
+    api.served.requests.cluster.apply(OBJECTS)
     api.clock.advance_to(NOW + 5 * MINUTE)
     summary = _story_summary(api)
     api.clock.advance_to(NOW + 9 * MINUTE)

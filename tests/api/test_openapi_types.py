@@ -65,7 +65,9 @@ def _event_errors(document: Json, items: list[Json]) -> list[str]:
 
 def _refuse_train(api: Api) -> None:
     files = [REPO / "examples" / "quickstart" / f"{name}.yaml" for name in ("nodes", "tune", "train")]
-    api.served.cluster.apply([each for file in files for each in yaml.safe_load_all(file.read_text())])
+    api.served.requests.cluster.apply(
+        [each for file in files for each in yaml.safe_load_all(file.read_text())]
+    )
     api.settle()
 
 

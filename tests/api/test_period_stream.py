@@ -25,7 +25,7 @@ def submit(api, name, *, cpu="1", namespace="default"):
     """Create a job that runs for 20 seconds if it fits, and let the scheduler come to rest."""
     annotations = {"ganger.dev/run-seconds": "20"}
     member = pod(f"{name}-0", cpu=cpu, group=name, namespace=namespace, annotations=annotations)
-    api.served.cluster.apply([group(name, 1, namespace=namespace), member])
+    api.served.requests.cluster.apply([group(name, 1, namespace=namespace), member])
     api.settle()
 
 
@@ -35,9 +35,9 @@ def wait(api, seconds=10):
 
 @pytest.fixture(autouse=True)
 def jobs(api):
-    api.served.cluster.apply([node("n1", cpu="4")])
+    api.served.requests.cluster.apply([node("n1", cpu="4")])
     submit(api, "secret", namespace="lab")
-    api.served.cluster.apply([pod(name, cpu="9") for name in ("a", "b")])
+    api.served.requests.cluster.apply([pod(name, cpu="9") for name in ("a", "b")])
     submit(api, "small")
     wait(api)
 

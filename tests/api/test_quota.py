@@ -31,7 +31,7 @@ def _load_changes(api, tmp_path, changes):
     file = tmp_path / "cluster.jsonl"
     file.write_text("\n".join(map(json.dumps, changes)))
     with open_file_source(file, file.name, ReadTally()) as source:
-        assert write_sources_to_log(api.served.cluster, api.clock, [source]) == []
+        assert write_sources_to_log(api.served.requests.cluster, api.clock, [source]) == []
 
 
 def _gpus(answer):
@@ -107,7 +107,7 @@ def test_used_and_borrowed_quota_match_the_cluster_queue_status(api, tmp_path, c
 
 
 def test_simulated_cluster_has_a_no_queues_note_and_no_quota_link(api):
-    api.served.cluster.apply([{"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n1"}}])
+    api.served.requests.cluster.apply([{"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n1"}}])
     assert api.get(f"{GANGER_V1}/quota")["notes"] == [
         "This cluster is simulated, so it has no queues of Kueue, Volcano or KAI."
     ]

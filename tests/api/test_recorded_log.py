@@ -42,7 +42,7 @@ def test_writes_to_a_recorded_cluster_return_403(api: Api, method: str, path: st
 
 
 def test_worker_started_before_the_recorder_schedules_nothing(api: Api) -> None:
-    worker = Worker(api.served.cluster)
+    worker = Worker(api.served.requests.cluster)
     log = _record(api)
     worker.settle(api.clock)
     assert log.head().position == 3

@@ -32,7 +32,7 @@ def at(api: Api) -> int:
         api.post(GROUPS, group(name, min_count=2))
         ends = {"ganger.dev/run-seconds": "10800"}
         api.post(PODS, *(pod(f"{name}-{each}", gpu=4, group=name, annotations=ends) for each in "ab"))
-        Worker(api.served.cluster).advance(api.clock, api.clock.now() + 1800 * SECOND)
+        Worker(api.served.requests.cluster).advance(api.clock, api.clock.now() + 1800 * SECOND)
         positions.append(api.served.cluster.position)
     api.settle()
     return positions[1]
@@ -149,7 +149,7 @@ def test_pages_repeat_the_remedy_search_only_after_an_event_or_at_another_time(
 
     search = Mock(wraps=job_search.search_changes_on)
     monkeypatch.setattr(job_search, "search_changes_on", search)
-    api.served.cluster.apply([node("n1", cpu="1"), pod("p", cpu="2")])
+    api.served.requests.cluster.apply([node("n1", cpu="1"), pod("p", cpu="2")])
     api.settle()
     assert (is_searched(), is_searched()) == (True, False)
     api.post(NODES, node("n2", cpu="1"))

@@ -16,7 +16,7 @@ def test_report_for_a_tenant_counts_only_its_own_jobs(api, tmp_path, by):
     require_tokens(api, tmp_path, ada={"namespaces": ["default"]}, root={"namespaces": ["*"]})
     theirs = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "zz"}}
     pods = pod("zzrun", namespace="zz", gpu=5), pod("run", gpu=1), pod("large", gpu=8)
-    api.served.cluster.apply([node("n", gpu=8), theirs, *pods])
+    api.served.requests.cluster.apply([node("n", gpu=8), theirs, *pods])
     api.settle()
     api.clock.advance_to(api.clock.now() + 3600 * SECOND)
 

@@ -40,7 +40,7 @@ class Checks:
         self.api.clock.advance_to(self.api.clock.now() + length_us)
 
     def add_job(self, name: str, namespace: str = "red") -> None:
-        self.api.served.cluster.apply([pod(name, cpu="1", namespace=namespace)])
+        self.api.served.requests.cluster.apply([pod(name, cpu="1", namespace=namespace)])
 
     def load(self, path: str, user: str = "") -> str:
         return self.api.client.get(path, headers=bearer(user) if user else {}).raise_for_status().text

@@ -29,8 +29,8 @@ CHANGES = f"{GANGER_V1}/changes"
 
 
 def change(api, *manifests):
-    api.served.cluster.apply(manifests)
-    Worker(api.served.cluster).advance(api.clock, api.clock.now() + 600 * SECOND)
+    api.served.requests.cluster.apply(manifests)
+    Worker(api.served.requests.cluster).advance(api.clock, api.clock.now() + 600 * SECOND)
 
 
 @pytest.fixture
@@ -64,7 +64,7 @@ def wait(api, seconds):
 
 
 def add_event(api):
-    api.served.cluster.apply([node("n2", labels={"owner": f"team-{api.served.cluster.position}"})])
+    api.served.requests.cluster.apply([node("n2", labels={"owner": f"team-{api.served.cluster.position}"})])
 
 
 def while_request_waits(api, monkeypatch, act):

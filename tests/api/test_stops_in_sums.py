@@ -54,7 +54,7 @@ def running(api):
 @pytest.fixture
 def preempted(running):
     """A gang ran for 40m, was preempted, got new Pods after 10m, and nodes after 30m. It has run 5m since."""
-    running.served.cluster.apply([HIGH, pod("hot", cpu="2", priorityClassName="high")])
+    running.served.requests.cluster.apply([HIGH, pod("hot", cpu="2", priorityClassName="high")])
     pass_minutes(running, 10)
     running.post(PODS, pod("c", cpu="1", group="g"), pod("d", cpu="1", group="g"))
     pass_minutes(running, 20)
@@ -64,7 +64,7 @@ def preempted(running):
 
 
 def test_a_gang_waits_while_it_is_below_a_raised_minimum(running):
-    running.served.cluster.apply([group("g", 3), pod("c", cpu="1", group="g")])
+    running.served.requests.cluster.apply([group("g", 3), pod("c", cpu="1", group="g")])
     pass_minutes(running, 60)
     assert "ran for 40m, and has waited at least 1h" in story_of(running).summary
 
@@ -105,7 +105,7 @@ def test_checkpoints_keep_the_stop_and_forget_pods_that_ended_normally(preempted
     for round_number in range(4):
         pass_minutes(preempted, 60)
         names = [f"extra-{round_number}-{number}" for number in range(20)]
-        preempted.served.cluster.apply([pod(name, cpu="1", group="g") for name in names])
+        preempted.served.requests.cluster.apply([pod(name, cpu="1", group="g") for name in names])
         pass_minutes(preempted, 1)
         for name in names:
             delete_pod(preempted, name)

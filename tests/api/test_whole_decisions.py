@@ -21,20 +21,20 @@ HIGH = {
 
 def submit(api, name, size, **fields):
     members = (pod(f"{name}-{index}", cpu="1", group=name, **fields) for index in range(size))
-    api.served.cluster.apply([group(name, size, **fields), *members])
-    Worker(api.served.cluster).advance(api.clock, api.clock.now() + 60 * SECOND)
+    api.served.requests.cluster.apply([group(name, size, **fields), *members])
+    Worker(api.served.requests.cluster).advance(api.clock, api.clock.now() + 60 * SECOND)
 
 
 @pytest.fixture
 def attempt(api):
     """The position of the attempt that has bound the three Pods of a gang."""
-    api.served.cluster.apply([node("n1", cpu="3")])
+    api.served.requests.cluster.apply([node("n1", cpu="3")])
     submit(api, "g", 3)
     return api.get(f"{GANG}/history?type=GroupAttempted")["items"][0]["event"]["position"]
 
 
 def test_end_of_each_decision_is_the_last_event_of_its_batch(api):
-    api.served.cluster.apply([node("n1", cpu="45")])
+    api.served.requests.cluster.apply([node("n1", cpu="45")])
     for size in range(1, 11):
         submit(api, f"g{size}", size)
     log = api.served.cluster.log
@@ -62,9 +62,9 @@ def test_exact_resource_version_stays_exact(api, attempt):
 
 
 def test_rejection_that_preempted_says_what_it_lacked(api):
-    api.served.cluster.apply([node("n1", cpu="3")])
+    api.served.requests.cluster.apply([node("n1", cpu="3")])
     submit(api, "low", 3)
-    api.served.cluster.apply([HIGH])
+    api.served.requests.cluster.apply([HIGH])
     submit(api, "g", 2, priorityClassName="high")
 
     first = api.get(f"{GANGER_V1}/rejections?explain=true")["items"][0]

@@ -33,7 +33,7 @@ def add_gangs(api, *keys):
     for key in keys:
         namespace, name = key.split("/")
         member = pod(f"{name}-0", group=name, namespace=namespace, cpu="1m")
-        api.served.cluster.apply([group(name, 1, namespace=namespace), member])
+        api.served.requests.cluster.apply([group(name, 1, namespace=namespace), member])
     api.settle()
 
 
@@ -41,9 +41,9 @@ def add_gangs(api, *keys):
 def api(folder):
     with closing(open_new_store(folder / "ganger.db")) as store:
         api = Api(store)
-        api.served.cluster.apply([node("n1")])
+        api.served.requests.cluster.apply([node("n1")])
         add_gangs(api, "ml/bert", "ml/gone", "ml/twin", "lab/twin", "pod/tune", "pod/bert-0", "jobs/etl")
-        api.served.cluster.delete([(POD, "ml/gone-0"), (POD_GROUP, "ml/gone")])
+        api.served.requests.cluster.delete([(POD, "ml/gone-0"), (POD_GROUP, "ml/gone")])
         api.settle()
         with closing(api.clusters):
             yield api

@@ -49,7 +49,7 @@ def agreed_outlooks(busy, folder):
     with closing(open_new_store(folder / "log.db")) as store, closing((api := Api(store)).clusters):
         api.clusters.metrics.jobs.patience_s, api.clusters.metrics.jobs.pause = 60, 0
         with open_file_source(Path(busy.save(folder / "busy.json")), "busy.json", ReadTally()) as source:
-            assert write_sources_to_log(api.served.cluster, api.clock, [source]) == []
+            assert write_sources_to_log(api.served.requests.cluster, api.clock, [source]) == []
         outlooks = listed_outlooks(api)
         for job in busy.waiting:
             single = api.get(f"{GANGER_V1}/namespaces/{job.team}/jobs/{job.name}/why?deadline=0")

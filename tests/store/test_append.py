@@ -9,6 +9,7 @@ from ganger.domain.errors import PositionConflict
 from ganger.domain.events.envelope import decode_line
 from ganger.domain.events.hash_chain import GENESIS, chained_hash
 from ganger.store.append import EventBatch
+from ganger.store.appending_log import AppendingLog
 from ganger.store.chain import StoredEvent
 from ganger.store.errors import CommitConflict, IdempotencyMismatch, StaleEpoch
 from ganger.store.leases import acquire
@@ -81,7 +82,7 @@ def test_wrong_expected_position_raises_conflict_and_appends_nothing(
 
 def test_append_notices_events_appended_by_another_event_log_instance(log: EventLog) -> None:
     """Each object guesses the head from its own last append."""
-    other = EventLog(log.store, log.stream)
+    other = AppendingLog(log.store, log.stream)
     log.append([draft("a")], at=1)
     other.append([draft("b"), draft("c")], at=2)
     assert log.append([draft("c"), draft("d")], at=3).first == 4
@@ -155,7 +156,7 @@ def test_guard_gets_events_after_snapshot_position_and_can_veto_append(log: Even
 
 def test_guard_can_veto_append_after_another_instance_appended(log: EventLog) -> None:
     log.append([draft("a")], at=1)
-    EventLog(log.store, log.stream).append([draft("b")], at=1)
+    AppendingLog(log.store, log.stream).append([draft("b")], at=1)
     with pytest.raises(CommitConflict):
         log.append([draft("c")], at=1, guard=lambda tail: False, snapshot_position=1)
     assert log.head().position == 2
@@ -216,7 +217,7 @@ def test_append_all_of_only_rejected_and_empty_batches_appends_nothing(log: Even
 @pytest.mark.parametrize("moved", [1, 2], ids=["by as much as the first batch", "by more"])
 def test_append_all_with_expected_position_is_all_or_nothing(log: EventLog, moved: int) -> None:
     log.append([draft()], at=1)
-    EventLog(log.store, log.stream).append(drafts(moved), at=1)  # as another process would
+    AppendingLog(log.store, log.stream).append(drafts(moved), at=1)  # as another process would
     batches = [EventBatch(drafts=[draft()], at=1), EventBatch(drafts=[draft()], at=1)]
     with pytest.raises(PositionConflict):
         log.append_all(batches, expected=1)

@@ -10,6 +10,7 @@ import psycopg
 import pytest
 from sqlalchemy import make_url
 
+from ganger.store.appending_log import AppendingLog
 from ganger.store.databases import postgres
 from ganger.store.engine import Store, open_store
 from ganger.store.log import EventLog
@@ -32,7 +33,7 @@ def heard(log: EventLog) -> Iterator[Subscriber]:
 def elsewhere(log: EventLog) -> Iterator[EventLog]:
     """The same log through another store object, which shares nothing with the first."""
     store = open_store(log.store.url.render_as_string(hide_password=False), create=False, durable=False)
-    yield EventLog(store, log.stream)
+    yield AppendingLog(store, log.stream)
     store.close()
 
 
@@ -48,7 +49,7 @@ def test_subscriber_is_notified_of_each_append(
 
 
 def test_new_subscriber_learns_position_of_earlier_appends(store: Store) -> None:
-    log = EventLog(store, "default")
+    log = AppendingLog(store, "default")
     log.append([draft(), draft()], at=1)
     with Subscriber(store, "default") as first:
         assert first.wait(2)
@@ -61,7 +62,7 @@ def test_subscriber_is_notified_of_append_by_another_process(heard: Subscriber, 
     code = (
         "import sys; from ganger.store.engine import open_store; from ganger.store.log import EventLog;"
         "from ganger.domain.events.envelope import Draft;"
-        "log = EventLog(open_store(sys.argv[1], create=False), sys.argv[2]);"
+        "log = AppendingLog(open_store(sys.argv[1], create=False), sys.argv[2]);"
         "log.append([Draft(type='T', version=1, subjects=(), payload=b'{}', actor='t')], at=1)"
     )
     location = log.store.url.render_as_string(hide_password=False)
@@ -78,7 +79,7 @@ def test_any_number_of_streams_takes_one_thread_and_one_connection(store: Store)
         each.__enter__()
     assert threading.active_count() == before + 1
     for stream in streams:
-        EventLog(store, stream).append([draft()], at=1)
+        AppendingLog(store, stream).append([draft()], at=1)
     assert all(each.wait(1) for each in heard)
     assert all(each.positions == [1] for each in heard)
     store.close()
@@ -86,7 +87,7 @@ def test_any_number_of_streams_takes_one_thread_and_one_connection(store: Store)
 
 
 def test_unsubscribed_listener_gets_no_more_notifications(store: Store) -> None:
-    log = EventLog(store, "default")
+    log = AppendingLog(store, "default")
     with Subscriber(store, "default") as first, Subscriber(store, "default") as second:
         log.append([draft()], at=1)
         assert first.wait(1)
@@ -106,7 +107,7 @@ def test_a_subscriber_that_fails_does_not_silence_the_others(
     store.change_feed.subscribe(fail)
     with Subscriber(store, "default") as heard:
         for position in (1, 2):
-            EventLog(store, "default").append([draft()], at=1)
+            AppendingLog(store, "default").append([draft()], at=1)
             assert heard.wait(position)
     assert "internal error after cluster 'default' reached position 1" in caplog.text
 
@@ -115,7 +116,7 @@ def test_closing_the_store_stops_notifications_and_the_feed_thread(store: Store)
     before = threading.active_count()
     with Subscriber(store, "default") as heard:
         store.close()
-        EventLog(store, "default").append([draft()], at=1)
+        AppendingLog(store, "default").append([draft()], at=1)
         assert not heard.wait(1, 0)
     store.change_feed.subscribe(lambda stream, position: None)  # too late, and without effect
     assert threading.active_count() == before
@@ -138,7 +139,7 @@ def test_feed_reconnects_after_lost_connection_and_misses_no_append(
         open_store(f"{postgres_url}&application_name={name}", create=False)
         for name in ("listening", "writing")
     )
-    log = EventLog(writing, "default")
+    log = AppendingLog(writing, "default")
     with Subscriber(listening, "default") as heard, psycopg.connect(postgres.uri, autocommit=True) as admin:
         for position in (1, 2):  # as often as it takes until the writer has all connections that it needs
             log.append([draft()], at=1)

@@ -7,6 +7,7 @@ import pytest
 
 from ganger.domain.errors import PositionConflict
 from ganger.domain.events.envelope import decode_line
+from ganger.store.appending_log import AppendingLog
 from ganger.store.log import EventLog
 from ganger.store.verify import verify_log
 from support.commands.forking import Forked
@@ -46,7 +47,7 @@ def test_concurrent_threads_with_expected_position_lose_no_append(log: EventLog)
     """Only one of those who saw the same head gets in, the others see that they did not."""
 
     def work(name: str) -> int:
-        own = EventLog(log.store, log.stream)
+        own = AppendingLog(log.store, log.stream)
         done = refused = 0
         while done < 20:
             try:

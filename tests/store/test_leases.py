@@ -5,6 +5,7 @@ from contextlib import suppress
 
 import pytest
 
+from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import Store
 from ganger.store.errors import LeaseHeld, StaleEpoch
 from ganger.store.leases import (
@@ -65,11 +66,11 @@ def _standings(store: Store) -> dict[str, LeaseStatus]:
 
 def test_stream_released_as_settled_becomes_unsettled_on_next_append(store: Store) -> None:
     for name in ("a", "b"):
-        EventLog(store, name).append([draft()], at=1)
+        AppendingLog(store, name).append([draft()], at=1)
     assert _standings(store) == {name: LeaseStatus(name, 1, 0, None, None) for name in ("a", "b")}
     release(store, {acquire(store, "a", "me"): 1, acquire(store, "b", "me"): UNSETTLED})
     assert _standings(store).keys() == {"b"}
-    EventLog(store, "a").append([draft()], at=2)
+    AppendingLog(store, "a").append([draft()], at=2)
     assert _standings(store).keys() == {"a", "b"}
 
 
@@ -78,7 +79,7 @@ def test_a_heartbeat_changes_each_time_and_ends_with_the_last_lease(store: Store
         return _standings(store)["a"].beat
 
     for name in ("a", "b"):
-        EventLog(store, name).append([draft()], at=1)
+        AppendingLog(store, name).append([draft()], at=1)
     leases = [acquire(store, name, "me") for name in ("a", "b")]
     beats = [newest()]
     for _ in range(3):
@@ -98,7 +99,7 @@ def test_racing_lease_takeovers_never_commit_an_old_epoch_after_a_new_one(log: E
     """Both take every lease for abandoned, whenever they look: commits race takeovers."""
 
     def fight(holder: str) -> list[tuple[int, int]]:
-        own = EventLog(log.store, log.stream)
+        own = AppendingLog(log.store, log.stream)
         committed: list[tuple[int, int]] = []
         for _ in range(40):
             found = current_lease(log.store, log.stream)

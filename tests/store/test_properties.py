@@ -13,6 +13,7 @@ from hypothesis import strategies as st
 from ganger.domain.errors import GangerError
 from ganger.domain.events.envelope import Draft, decode_line
 from ganger.store.append import EventBatch
+from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import Store, open_store
 from ganger.store.log import EventLog
 from ganger.store.verify import verify_log
@@ -107,7 +108,7 @@ def closed_store(sqlite_template: Path, tmp_path_factory: pytest.TempPathFactory
     """The file of a store with a hundred events, all of it in the file itself."""
     path = Path(shutil.copy(sqlite_template, tmp_path_factory.mktemp("closed") / "ganger.db"))
     store = open_store(str(path), create=False)
-    log = EventLog(store, "default")
+    log = AppendingLog(store, "default")
     for number in range(10):
         log.append([*drafts(9, f"{number}-"), draft("a", kind="GroupAttempted")], at=number)
     store.close()
@@ -132,7 +133,7 @@ def test_flipped_bit_in_sqlite_file_is_detected_or_harmless(closed_store: Path, 
         undamaged.close()
         return
     try:
-        verify_log(EventLog(store, "default"), deep=True)
+        verify_log(AppendingLog(store, "default"), deep=True)
         assert read_everything(store) == read_everything(undamaged)
     except GangerError:
         pass
@@ -142,7 +143,7 @@ def test_flipped_bit_in_sqlite_file_is_detected_or_harmless(closed_store: Path, 
 
 
 def read_everything(store: Store) -> list[object]:
-    log = EventLog(store, "default")
+    log = AppendingLog(store, "default")
     return [log.head(), list(log.read()), list(log.history("Pod/default/a")), log.get(50), log.position_at(5)]
 
 

@@ -13,6 +13,7 @@ from sqlalchemy import Table, delete, event, func, select, update
 from ganger.domain.errors import CorruptLog, Expired
 from ganger.domain.events.envelope import decode_line
 from ganger.store import tables
+from ganger.store.appending_log import AppendingLog
 from ganger.store.beginnings import LogStart, StateLine
 from ganger.store.chain import LogHead, StoredEvent
 from ganger.store.engine import Store, open_store
@@ -39,7 +40,7 @@ def start_at(log: EventLog, position: int) -> LogStart:
 
 def prune(log: EventLog, position: int, carried: Sequence[int] = (), *, swept: bool = True) -> None:
     """Prune as another process does: `log` is not notified."""
-    other = EventLog(log.store, log.stream)
+    other = AppendingLog(log.store, log.stream)
     move_log_start(other, start_at(other, position), carried, expected=other.position_before_start())
     if swept:
         delete_pruned_rows(other)
@@ -95,7 +96,7 @@ def test_prune_interrupted_at_any_commit_leaves_a_valid_log(store: Store) -> Non
     left = -1
     event.listen(store.backend.writer, "commit", commit)
     for commits in range(100):
-        log = EventLog(store, f"dies-{commits}")
+        log = AppendingLog(store, f"dies-{commits}")
         log.append(drafts(3), at=1, idempotency_key="key")
         head = log.append(drafts(2), at=2).head_hash
         start, left = start_at(log, 3), commits
@@ -114,7 +115,7 @@ def test_prune_interrupted_at_any_commit_leaves_a_valid_log(store: Store) -> Non
 
 @pytest.mark.slow
 def test_daily_pruning_stops_growth_of_tables_and_sqlite_file(sqlite_store: Store) -> None:
-    log = EventLog(sqlite_store, "default")
+    log = AppendingLog(sqlite_store, "default")
     rows, pages = [], []
     for day in range(10, 22):
         first, last, head_hash, _ = log.append(drafts(500, f"{day}-"), at=day, idempotency_key=str(day))
@@ -172,7 +173,7 @@ def test_slower_of_two_concurrent_prunes_fails_and_changes_nothing(log: EventLog
 def test_damaged_event_retained_by_prune_fails_verify_and_backup(
     store: Store, change: dict[str, object] | None
 ) -> None:
-    log = EventLog(store, "default")
+    log = AppendingLog(store, "default")
     log.append(drafts(6), at=1)
     prune(log, 5, [1, 2, 4])
     damage = delete(tables.events) if change is None else update(tables.events).values(change)
@@ -186,7 +187,7 @@ def test_damaged_event_retained_by_prune_fails_verify_and_backup(
 
 
 def test_backup_stays_complete_when_log_is_pruned_meanwhile(store: Store, tmp_path: Path) -> None:
-    log = EventLog(store, "default")
+    log = AppendingLog(store, "default")
     log.append(drafts(5), at=1, idempotency_key="key")
     prune(log, 2, [1])
     head = log.head()
@@ -199,12 +200,12 @@ def test_backup_stays_complete_when_log_is_pruned_meanwhile(store: Store, tmp_pa
     write_backup(store, file := Overtaken())
     with closing(open_store(str(tmp_path / "new.db"), create=True)) as new:
         restore_backup(new, io.BytesIO(file.getvalue()))
-        assert verify_log(EventLog(new, "default"), deep=True) == head
+        assert verify_log(AppendingLog(new, "default"), deep=True) == head
 
 
 @pytest.mark.parametrize("swept", [True, False])
 def test_pruned_log_survives_schema_downgrade_and_upgrade(store: Store, swept: bool) -> None:
-    log = EventLog(store, "default")
+    log = AppendingLog(store, "default")
     log.append([*drafts(4), *drafts(1)], at=1)
     prune(log, 4, [1, 3], swept=swept)
     before = log.read_start_with_events(), log.head()

@@ -10,6 +10,7 @@ from sqlalchemy import event as sa_event
 from ganger.domain.errors import CorruptLog, Expired
 from ganger.domain.events.hash_chain import GENESIS
 from ganger.store import tables
+from ganger.store.appending_log import AppendingLog
 from ganger.store.catalog import stream_names
 from ganger.store.chain import EMPTY_HEAD
 from ganger.store.engine import Store
@@ -179,7 +180,7 @@ def test_many_histories_are_read_in_few_queries(log: EventLog, monkeypatch: pyte
 def test_log_queries_use_an_index_without_scan_or_sort(
     sqlite_store: Store, look: Callable[[EventLog], object], index: str, warm: bool
 ) -> None:
-    log = EventLog(sqlite_store, "default")
+    log = AppendingLog(sqlite_store, "default")
     log.append(
         [*drafts(20), draft("p7", kind=ATTEMPT), draft(kind=PLACEMENT), draft(kind="NodeUpdated")], at=1
     )
@@ -220,8 +221,8 @@ def test_position_at_returns_last_event_at_or_before_the_time(log: EventLog, at:
 def test_stream_names_lists_only_nonempty_streams_sorted(store: Store) -> None:
     assert stream_names(store) == []
     for name in ("b", "é", "B", "a"):
-        EventLog(store, name).append([draft()], at=1)
-    EventLog(store, "empty").append([], at=1)
+        AppendingLog(store, name).append([draft()], at=1)
+    AppendingLog(store, "empty").append([], at=1)
     assert stream_names(store) == ["B", "a", "b", "é"]
 
 

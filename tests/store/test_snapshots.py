@@ -7,6 +7,7 @@ import pytest
 from sqlalchemy import select, update
 
 from ganger.domain.events.hash_chain import GENESIS
+from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import open_store
 from ganger.store.errors import StoreError
 from ganger.store.log import EventLog
@@ -121,7 +122,7 @@ def test_save_replaces_snapshot_at_same_position(kept: Snapshots, log: EventLog)
 
 
 def test_damaged_snapshot_in_read_only_store_is_skipped_but_not_deleted(sqlite_store: Any) -> None:
-    log = EventLog(sqlite_store, "default")
+    log = AppendingLog(sqlite_store, "default")
     log.append(drafts(10), at=1)
     save(Snapshots(sqlite_store, "default", format=1), log, 3, 7)
     damage(log, 7, body=b"torn")

@@ -11,6 +11,7 @@ from sqlalchemy import select, update
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.events.envelope import OBSERVER, Draft, encode_line
+from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import Store
 from ganger.store.log import EventLog
 from ganger.store.retention.stored_lines import DICTIONARY, decompress_line
@@ -25,7 +26,7 @@ def as_observed(draft: Draft) -> Draft:
 
 
 def observed_log(store: Store, count: int) -> EventLog:
-    log = EventLog(store, "default")
+    log = AppendingLog(store, "default")
     log.append(list(map(as_observed, drafts(count))), at=1)
     return log
 

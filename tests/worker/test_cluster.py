@@ -32,7 +32,8 @@ from ganger.whatif.whatif import whatif
 from ganger.worker import folded_log
 from ganger.worker.batch import Request
 from ganger.worker.clocks import VirtualClock
-from ganger.worker.cluster import Cluster, random_uid
+from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import random_uid
 from support.objects.build import VIRTUAL_START_US, group, node, pod
 
 POD, NODE, GROUP = (kind_named(name) for name in ("pod", "node", "podgroup"))

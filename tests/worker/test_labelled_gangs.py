@@ -15,7 +15,7 @@ from ganger.interpreting.observing.observer import Observation, Observer
 from ganger.testing.manifests import group, node, pod, priority_class
 from ganger.testing.memory_cluster import MemoryCluster
 from ganger.worker.batch import Batch
-from ganger.worker.cluster import random_uid
+from ganger.worker.cluster_view import random_uid
 from support.real_cluster.cluster import gang_labels
 from support.suite.rounds import rounds
 

@@ -89,7 +89,9 @@ def test_a_worker_starts_a_pod_whose_creation_was_pruned_before_it_looked(
 @pytest.mark.slow(one_in=2)
 def test_lagging_server_survives_prune_and_returns_410_for_old_positions(store: Store) -> None:
     api = Api(store)
-    api.served.cluster.apply([node("n1", gpu=1), group("big", 1), pod("big-0", gpu=4, group="big"), pod("a")])
+    api.served.requests.cluster.apply(
+        [node("n1", gpu=1), group("big", 1), pod("big-0", gpu=4, group="big"), pod("a")]
+    )
     api.settle()
     other = reopened(api.served.cluster)
     other.apply([pod("b")])

@@ -21,7 +21,7 @@ from ganger.history.times.moments import Moment
 from ganger.interpreting.workloads.lives.ending import LifeState
 from ganger.store.read_memory import remembering_reads
 from ganger.why.case.case import Case
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 _NAMES_AT_A_READ: Final = 100
 
@@ -77,7 +77,7 @@ class _Job(JobOutline):
 
 
 def entries_of(
-    cluster: Cluster,
+    cluster: ClusterView,
     roster: JobRoster,
     names: Mapping[JobName, KeptWaits],
     now: int,
@@ -108,7 +108,7 @@ def _known_subjects(name: JobName) -> list[str]:
     return [name.ref.subject, *(name.only_pods or ())]
 
 
-def _past_of(cluster: Cluster, name: JobName, state: State, now: int) -> PastJob:
+def _past_of(cluster: ClusterView, name: JobName, state: State, now: int) -> PastJob:
     end = ExcerptBound(now, state.position)
     excerpt = _ExcerptUpToState(cluster, name.ref, until=end, state=state, pods=name.only_pods)
     return PastJob(excerpt, last_state=state)

@@ -11,7 +11,7 @@ from ganger.audit.periods.sweep import Sweep
 from ganger.audit.periods.waits import Wait, find_final_turns
 from ganger.history.change_ranges import ChangeRanges
 from ganger.history.times.moments import Moment
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 _MAX_SWEPT: Final = 50_000
 """A sweep remembers each gang that it has seen, so it is replaced after so many events."""
@@ -49,7 +49,7 @@ class KeptWaits:
 class TurnWatch:
     """Follows the final part of a log for all waits that last, with one State that only moves forward."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: ClusterView) -> None:
         self._cluster = cluster
         self._sweep: Sweep | None = None
         self._renews_at = 0

@@ -21,7 +21,7 @@ from ganger.interpreting.workloads.read_kinds.events import KUBE_EVENT
 from ganger.interpreting.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.report.tracked_job import TrackedJob
 from ganger.report.tracker import JobTracker
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 _MAX_KNOWN_PODS: Final = 1_000
 _NO_PARTS: Final = (NODE.name, KUBE_EVENT.kind.name, POD_STATUS.kind.name)
@@ -71,7 +71,7 @@ class JobName:
 class JobRoster:
     """Has each job that existed at the position `start` or later."""
 
-    def __init__(self, cluster: Cluster, start: int) -> None:
+    def __init__(self, cluster: ClusterView, start: int) -> None:
         self.start = start
         self.restless: set[JobName] = set()
         """The names whose jobs can begin a period without an event of their own."""

@@ -19,7 +19,7 @@ from ganger.domain.kube.times import LATEST, SECOND
 from ganger.history.times.moments import Moment
 from ganger.history.times.present import present_time
 from ganger.worker.clocks import steady_us
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 MAX_NAMES: Final = 20_000
 """Beyond so many job names, those are forgotten whose jobs were over before the places of recent readers."""
@@ -69,7 +69,7 @@ class _Examined(NamedTuple):
 class SharedPeriodList:
     """The periods of all jobs of a cluster. If its log `is_complete`, no event follows, and all is final."""
 
-    def __init__(self, cluster: Cluster, *, is_complete: bool = False) -> None:
+    def __init__(self, cluster: ClusterView, *, is_complete: bool = False) -> None:
         self.cluster = cluster
         self._is_complete = is_complete
         self._lock = threading.Lock()

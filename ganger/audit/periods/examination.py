@@ -26,8 +26,8 @@ from ganger.why.answer.concluding import figured_findings_and_prospect
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.checks.runner import findings_of
 from ganger.why.waiting.failed_checks import CheckGuard
-from ganger.worker.cluster import Cluster
 from ganger.worker.cluster_copy import ClusterCopy, SubjectIndex
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import record_of
 
 _MAX_LIST_US: Final = 60 * SECOND
@@ -136,7 +136,7 @@ def examine(case: Case) -> Examination:
     return Examination.of_findings(position, case.now, [guard.failure])
 
 
-def case_in(cluster: Cluster, state: State, now: int, ref: Ref) -> Case | None:
+def case_in(cluster: ClusterView, state: State, now: int, ref: Ref) -> Case | None:
     """Return the Case of a job, group or Pod; None if it is absent.
 
     For a PodGroup that does not exist yet, it is the Case of a Pod that waits for the group.

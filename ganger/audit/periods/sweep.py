@@ -13,7 +13,7 @@ from ganger.history.times.moments import Moment
 from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.interpreting.workloads.jobs.ownership import keep_ownership_indexes
 from ganger.store.errors import DamagedEvent
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.folded_log import snapshot_interval
 
 BURST_US: Final = SECOND
@@ -26,7 +26,7 @@ _READ_AHEAD: Final = 500
 class Sweep:
     """A past State of `cluster`. Each State that it returns is valid until the next call."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: ClusterView) -> None:
         self.cluster = cluster
         self.times = LogTimes(cluster.log)
         self.may_skip = True

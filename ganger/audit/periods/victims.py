@@ -20,7 +20,7 @@ from ganger.interpreting.workloads.stops.signs import signs_in
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT, EventLog
 from ganger.store.skipped_damage import left_out_if_unreadable
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 _PREEMPTIONS: Final = (StopCause.PREEMPTED_BY_SCHEDULER, StopCause.PREEMPTED_BY_QUEUE)
 _REPORTS: Final = (ev.VerdictObserved.__name__, ev.ObjectObserved.__name__)
@@ -31,7 +31,7 @@ _MAX_JOINED_GAP: Final = 20
 """Reading so many further events is cheaper than a further query."""
 
 
-def victims_of_attempts(cluster: Cluster, events: Iterable[StoredEvent]) -> Iterator[tuple[int, str]]:
+def victims_of_attempts(cluster: ClusterView, events: Iterable[StoredEvent]) -> Iterator[tuple[int, str]]:
     """Yield the position of each attempt among `events` that evicted Pods, with each job that lost some."""
     log = cluster.log
     attempts = (each for each in events if each.type == ATTEMPT)
@@ -61,7 +61,7 @@ class PreemptionReports:
 
 
 def reported_victims(
-    cluster: Cluster, own: Sequence[StoredEvent], reports: Sequence[ev.Event]
+    cluster: ClusterView, own: Sequence[StoredEvent], reports: Sequence[ev.Event]
 ) -> Iterator[tuple[int, str]]:
     """Yield the position of each report of another program that it preempted a job for the job of `own`.
 
@@ -116,12 +116,12 @@ def _events_on_preemptions(log: EventLog, positions: Iterable[range]) -> Iterato
                     yield EVENT_READER.decode_event(stored.type, stored.line)
 
 
-def _node_of(cluster: Cluster, pod: str, position: int) -> str | None:
+def _node_of(cluster: ClusterView, pod: str, position: int) -> str | None:
     lives = lives_of_pods(cluster, [pod.partition("/")[2]], position)
     return next((each.node for each in reversed(lives.values())), None)
 
 
-def whole_job_of(cluster: Cluster, part: str, position: int) -> str:
+def whole_job_of(cluster: ClusterView, part: str, position: int) -> str:
     """Return the owner of a Pod or a gang at a position; without one, its root group, or else itself."""
     chain = [logged_job_of(cluster, part, position) or part]
     while (parent := _parent_of(cluster, chain[-1], position)) and parent not in chain:
@@ -129,7 +129,7 @@ def whole_job_of(cluster: Cluster, part: str, position: int) -> str:
     return chain[-1]
 
 
-def _parent_of(cluster: Cluster, group: str, position: int) -> str | None:
+def _parent_of(cluster: ClusterView, group: str, position: int) -> str | None:
     kind = group.partition("/")[0]
     if kind not in (POD_GROUP.name, COMPOSITE_POD_GROUP.name):
         return None

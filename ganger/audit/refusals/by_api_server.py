@@ -40,7 +40,7 @@ from ganger.interpreting.workloads.lives.demand import PARSE_ERRORS
 from ganger.interpreting.workloads.read_kinds.events import KUBE_EVENT, quote_stored_event
 from ganger.interpreting.workloads.undeclared_kinds import is_job_kind
 from ganger.store.chain import StoredEvent
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 _API_SERVER: Final = "kube-apiserver"
 
@@ -78,7 +78,7 @@ def _reported_job(kind: str, key: str, body: bytes) -> Iterator[str]:
         yield f"{kind.partition('.')[0]}/{key}"
 
 
-def read_rejections(cluster: Cluster, job: str) -> list[LoggedRejection]:
+def read_rejections(cluster: ClusterView, job: str) -> list[LoggedRejection]:
     """Return all rejections of a job by the API server, the oldest first. Its child jobs have their own."""
     log = cluster.log
     subjects = subjects_of_job(cluster, Ref.parse(job))
@@ -96,7 +96,11 @@ class _JobFollower:
     """A list brings Events, Pods and jobs in any order, so the follower looks ahead in all `payloads`."""
 
     def __init__(
-        self, cluster: Cluster, job: str, subjects: Sequence[str], payloads: Mapping[StoredEvent, ev.Payload]
+        self,
+        cluster: ClusterView,
+        job: str,
+        subjects: Sequence[str],
+        payloads: Mapping[StoredEvent, ev.Payload],
     ) -> None:
         self.refusals = StandingRefusals(job, Stage.CREATION)
         self._job = job

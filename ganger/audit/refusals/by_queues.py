@@ -24,7 +24,7 @@ from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.interpreting.workloads.reporters.kai import KAI_SCHEDULER
 from ganger.interpreting.workloads.trimming.verdicts import ADMITTED, SCHEDULED
 from ganger.store.chain import StoredEvent
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 _WORDS_OF_QUEUES: Final = (ADMITTED.encode(), b"Over", b"Queue")
 """Most verdicts have none of these words, and need not be decoded."""
@@ -60,7 +60,7 @@ def _may_be_held(state: State, group: Group) -> bool:
     return bool(members.pending or members.foreign or not members.bound)
 
 
-def read_rejections(cluster: Cluster, gang: str) -> list[LoggedRejection]:
+def read_rejections(cluster: ClusterView, gang: str) -> list[LoggedRejection]:
     """Return all rejections of a gang by its queue, the oldest first."""
     follower = _VerdictFollower(gang)
     for stored in cluster.log.history(gang):

@@ -19,7 +19,7 @@ from ganger.history.logged_rejections import LoggedRejection
 from ganger.interpreting.findings.finding import Stage
 from ganger.interpreting.workloads.jobs.owners import OwnerMetadata
 from ganger.store.chain import StoredEvent
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 
 class _Refuser(NamedTuple):
@@ -29,7 +29,7 @@ class _Refuser(NamedTuple):
     event_type: str
     gangs_in_events: Callable[[Iterable[StoredEvent]], Iterable[str]]
     gangs_in_state: Callable[[State], Iterable[str]]
-    read_rejections: Callable[[Cluster, str], list[LoggedRejection]]
+    read_rejections: Callable[[ClusterView, str], list[LoggedRejection]]
 
 
 _QUEUES: Final = _Refuser(
@@ -51,7 +51,7 @@ _API_SERVER: Final = _Refuser(
 class RefusalReader:
     """Reads the rejections of some `stages` for one question. Only a real cluster's log has any."""
 
-    def __init__(self, cluster: Cluster, stages: Container[str]) -> None:
+    def __init__(self, cluster: ClusterView, stages: Container[str]) -> None:
         self._cluster = cluster
         is_real = cluster.state.observed is not None
         self._refusers = [each for each in (_QUEUES, _API_SERVER) if is_real and each.stage in stages]

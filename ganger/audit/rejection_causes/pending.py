@@ -26,7 +26,7 @@ from ganger.history.logged_rejections import LoggedRejection, RejectionReader
 from ganger.interpreting.findings.finding import Stage
 from ganger.interpreting.workloads.jobs.owners import OwnerMetadata
 from ganger.store.chain import StoredEvent
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 _LONGEST_PREFIX: Final = 52
 """A Pod's name keeps so much of a long job name, besides an index and a random suffix."""
@@ -52,7 +52,7 @@ class _Version(NamedTuple):
 class PendingTimes:
     """Reads the pending times of jobs, up to the position `last`. Each job is read once."""
 
-    def __init__(self, cluster: Cluster, last: int) -> None:
+    def __init__(self, cluster: ClusterView, last: int) -> None:
         self._cluster = cluster
         self._log = cluster.log
         self._last = last

@@ -35,7 +35,7 @@ from ganger.history.logged_rejections import LoggedRejection
 from ganger.history.selection import parse_period
 from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.why.waiting.overview import CheckTimeLimit
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 LATE_NOTE: Final = (
     "Some rejections were not examined before the deadline. Allow more time, or ask for a shorter period."
@@ -69,7 +69,7 @@ class WaitExaminer:
 
     def __init__(
         self,
-        cluster: Cluster,
+        cluster: ClusterView,
         deadline: float | None = None,
         *,
         cache: ExaminationCache | None = None,

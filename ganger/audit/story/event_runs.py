@@ -45,7 +45,7 @@ from ganger.interpreting.workloads.lives.pod_life import LifeStage, PodLife
 from ganger.interpreting.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.store.chain import StoredEvent
 from ganger.store.skipped_damage import left_out_if_unreadable
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 PAUSE_US: Final = 2 * SECOND
 
@@ -331,7 +331,7 @@ class EventRun:
 
 
 def group_into_runs(
-    cluster: Cluster,
+    cluster: ClusterView,
     events: Iterable[StoredEvent],
     subject: str,
     pod_changes: Mapping[int, PodChange],

@@ -13,10 +13,10 @@ from ganger.history.timeline import (
     chart_window_around_wait,
     resolve_logged_kind_and_key,
 )
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 
-def gang_timeline_of(cluster: Cluster, job: Ref, position: int, possible: TimeWindow) -> GangTimeline:
+def gang_timeline_of(cluster: ClusterView, job: Ref, position: int, possible: TimeWindow) -> GangTimeline:
     """Return the attempts of the job or gang that has the name at `position`. Raises NotFound.
 
     The window has all waits of its life, and the attempts for its spare Pods.

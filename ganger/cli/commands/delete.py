@@ -18,8 +18,9 @@ from ganger.questions.named_objects import require_objects_exist
 from ganger.questions.notes import print_note, warn
 from ganger.questions.settings import Settings
 from ganger.questions.targets import NamedObject, parse_targets
-lazy from ganger.cli.source.backends import open_for_reading
+lazy from ganger.cli.source.namespace_hints import explaining_unknown_namespace
 lazy from ganger.cli.source.remote import RemoteObjectReader
+lazy from ganger.questions.open_cluster import open_stored_cluster
 
 REMOVAL_CONDITIONS = {
     "PodGroup": "its Pods have finished",
@@ -128,7 +129,10 @@ def _delete_from_store(
     ignore_not_found: bool,
     dry_run: bool,
 ) -> list[RequestResult]:
-    with open_for_reading(settings, writable=not dry_run) as cluster:
+    with (
+        open_stored_cluster(settings, writable=not dry_run) as cluster,
+        explaining_unknown_namespace(cluster),
+    ):
         targets = targets_in(lambda kind, place: cluster.list_objects(kind, namespace=place))
         if ignore_not_found:
             targets = [

@@ -32,6 +32,7 @@ lazy from ganger.sources.api_server.link import ServerLink
 lazy from ganger.sources.api_server.opening import resolve_cluster_access
 lazy from ganger.store.space import watch_space
 lazy from ganger.worker.cluster import Cluster
+lazy from ganger.worker.cluster_view import ClusterView
 lazy from ganger.worker.heap import use_one_malloc_arena
 
 KEEP_ALL_WARNING = (
@@ -102,7 +103,7 @@ def recording_options[Command: Callable[..., object]](command: Command) -> Comma
 
 def run_recorder_until_signal(
     settings: Settings,
-    doing: Callable[[Cluster], str],
+    doing: Callable[[ClusterView], str],
     begin: Callable[[Cluster, ApiClient, Keep], RecorderOrScheduler],
     *,
     context: str | None,

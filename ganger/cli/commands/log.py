@@ -62,7 +62,7 @@ lazy from ganger.store.files.compression import first_line_of
 lazy from ganger.store.files.importing import import_log
 lazy from ganger.store.verify import verify_log_start
 lazy from ganger.worker.clocks import VirtualClock
-lazy from ganger.worker.cluster import Cluster
+lazy from ganger.worker.cluster_view import ClusterView
 
 FILE = click.Path(path_type=Path)
 
@@ -206,7 +206,7 @@ def prune(settings: Settings, before: str, dry_run: bool) -> None:
         progress_bar("pruning") as bar,
     ):
         clock = SystemClock()
-        cluster = Cluster.open(log.store, log.stream, clock=clock)
+        cluster = ClusterView.open(log.store, log.stream, clock=clock)
         moment = parse_moment_option(cluster, before, "--before", may_precede=True)
         assert moment is not None
         at = moment.now
@@ -261,7 +261,7 @@ def _export_whole_log(settings: Settings, file: Path | None) -> LogHead:
         return export_log(log, out, progress=lambda done: bar(done, newest.position))
 
 
-def _parse_export_range(cluster: Cluster, since: str | None, until: str | None) -> tuple[int, int | None]:
+def _parse_export_range(cluster: ClusterView, since: str | None, until: str | None) -> tuple[int, int | None]:
     """Return the log positions (exclusive start, inclusive end or None), aligned to whole batches."""
     since = resolve_local_time(cluster, since, "--since")
     until = resolve_local_time(cluster, until, "--until")
@@ -278,7 +278,7 @@ def _parse_export_range(cluster: Cluster, since: str | None, until: str | None) 
 
 
 def _export_range(
-    cluster: Cluster, file: Path | None, begin: int, end: int | None, codebook: Codebook | None
+    cluster: ClusterView, file: Path | None, begin: int, end: int | None, codebook: Codebook | None
 ) -> LogHead:
     """Export a range of log positions, redacted if there is a `codebook`; return the export's head."""
     if codebook is not None:

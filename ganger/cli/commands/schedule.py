@@ -17,6 +17,7 @@ lazy from ganger.schedule.scheduler import NEW_LOG_POLICY, Replica
 lazy from ganger.sources.api_server.client import ApiClient
 lazy from ganger.why.checks.runner import headline_text_for
 lazy from ganger.worker.cluster import Cluster
+lazy from ganger.worker.cluster_view import ClusterView
 
 _LABEL = r"[a-z0-9]([-a-z0-9]*[a-z0-9])?"
 _MAX_NAME_LENGTH = 253
@@ -70,7 +71,7 @@ def command(
     ):
         raise CannotDo(f"--name {name!r} must be a lowercase RFC 1123 subdomain, such as 'ganger'")
 
-    def name_in(cluster: Cluster) -> str:
+    def name_in(cluster: ClusterView) -> str:
         observed = cluster.state.observed
         return name or (observed.schedules[0] if observed and observed.schedules else _DEFAULT_NAME)
 
@@ -86,7 +87,7 @@ def command(
             because=headline_text_for,
         )
 
-    def describe_activity(cluster: Cluster) -> str:
+    def describe_activity(cluster: ClusterView) -> str:
         policy_of_log = cluster.state.config.policy if cluster.position else NEW_LOG_POLICY
         policy = policy_of_log if config is None else config.policy
         return f"scheduling as {name_in(cluster)!r} with the policy {policy}, and recording"

@@ -12,7 +12,7 @@ lazy from ganger.cli.source.local import LocalObjectReader
 lazy from ganger.cli.source.remote import RemoteObjectReader
 lazy from ganger.cli.source.remote_questions import RemoteQuestions
 lazy from ganger.questions.local_questions import LocalQuestions
-lazy from ganger.worker.cluster import Cluster
+lazy from ganger.worker.cluster_view import ClusterView
 
 type Objects = LocalObjectReader | RemoteObjectReader
 type Questions = LocalQuestions | RemoteQuestions
@@ -50,7 +50,7 @@ def open_question_backend(
 
 
 @contextmanager
-def open_for_reading(settings: Settings, *, writable: bool = False) -> Iterator[Cluster]:
+def open_for_reading(settings: Settings, *, writable: bool = False) -> Iterator[ClusterView]:
     """Do as `open_source`, for the options of the running command."""
     opened = open_source(settings, writable=writable, for_the_past=_asks_about_the_past())
     with opened as cluster, explaining_unknown_namespace(cluster):

@@ -16,12 +16,12 @@ from ganger.questions.targets import NameQuery
 from ganger.tables.printer_columns import CellTable, build_table
 from ganger.tables.status_words import key_of
 from ganger.tables.table_facts import TableFacts, collect_computed_column_values
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 lazy from ganger.questions.history_question import HistoryQuestion, read_entry_page
 
 
 class LocalObjectReader:
-    def __init__(self, cluster: Cluster, at: str | None = None) -> None:
+    def __init__(self, cluster: ClusterView, at: str | None = None) -> None:
         moment = parse_moment_option(cluster, at)
         self._cluster = cluster
         self._state = cluster.state if moment is None else cluster.state_at(moment.position)
@@ -30,7 +30,7 @@ class LocalObjectReader:
         self._now = present_time(cluster) if moment is None else moment.now
 
     @property
-    def source(self) -> Cluster:
+    def source(self) -> ClusterView:
         return self._cluster
 
     def get_object(self, kind: Kind, namespace: str, name: str) -> ApiObject:

@@ -17,11 +17,11 @@ from ganger.questions.notes import print_note
 from ganger.questions.settings import DEFAULT_NAMESPACE
 lazy from ganger.cli.source.client import Client
 lazy from ganger.history.lookup.namespaces import current_namespaces, has_had_namespace
-lazy from ganger.worker.cluster import Cluster
+lazy from ganger.worker.cluster_view import ClusterView
 
 
 def print_namespace_hints(
-    source: Cluster | Client,
+    source: ClusterView | Client,
     namespace: str,
     find_results: Callable[[], Iterable[str]],
     *,
@@ -43,7 +43,7 @@ def print_namespace_hints(
 
 
 @contextmanager
-def explaining_unknown_namespace(source: Cluster | Client) -> Iterator[None]:
+def explaining_unknown_namespace(source: ClusterView | Client) -> Iterator[None]:
     """If an object is not found, and the command's `-n` is misspelt, make the error name the right one."""
     try:
         yield
@@ -65,11 +65,13 @@ def _describe_misspelling(namespace: str, meant: str) -> str:
     return f"namespace {namespace} is unknown; did you mean {meant}?"
 
 
-def _find_meant_namespace(source: Cluster | Client, namespace: str, others: Collection[str]) -> str | None:
+def _find_meant_namespace(
+    source: ClusterView | Client, namespace: str, others: Collection[str]
+) -> str | None:
     """Return the namespace that was likely meant; None if `namespace` is known, or no name is near it."""
     if namespace == DEFAULT_NAMESPACE:
         return None
-    if isinstance(source, Cluster):
+    if isinstance(source, ClusterView):
         known = _namespaces_of_cluster(source, namespace)
     else:
         known = _namespaces_of_server(source, namespace)
@@ -78,7 +80,7 @@ def _find_meant_namespace(source: Cluster | Client, namespace: str, others: Coll
     return nearest_name(namespace, {*known, *others})
 
 
-def _namespaces_of_cluster(cluster: Cluster, asked: str) -> set[str]:
+def _namespaces_of_cluster(cluster: ClusterView, asked: str) -> set[str]:
     """Return the namespaces that the cluster has now, and `asked` if it had that earlier."""
     known = current_namespaces(cluster.state)
     if has_had_namespace(cluster, cluster.state, asked):

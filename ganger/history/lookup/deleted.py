@@ -17,7 +17,7 @@ from ganger.history.lives import descendant_group_events
 from ganger.interpreting.workloads.lives.pod_life import LifeStage
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import records_of
 
 MAX_DELETED: Final = 500
@@ -40,7 +40,7 @@ class DeletedObject(NamedTuple):
 
 
 def find_deleted_by_name(
-    cluster: Cluster, state: State, part: str, namespace: str | None, kinds: Sequence[Kind] = _KINDS
+    cluster: ClusterView, state: State, part: str, namespace: str | None, kinds: Sequence[Kind] = _KINDS
 ) -> Iterator[DeletedObject]:
     """Yield deleted Pods and groups whose name contains the text `part`: groups first, newest first."""
     for kind in kinds:
@@ -56,7 +56,7 @@ def find_deleted_by_name(
         yield from islice(filter(None, found), MAX_DELETED)
 
 
-def _read_deleted_object(cluster: Cluster, kind: Kind, key: str, until: int) -> DeletedObject | None:
+def _read_deleted_object(cluster: ClusterView, kind: Kind, key: str, until: int) -> DeletedObject | None:
     """Read a deleted object from the log; None if it was not created up to position `until`."""
     events = _events_since_creation(cluster.log, kind, key, until)
     if not events or events[0].type != f"{kind.name}Added":
@@ -88,7 +88,7 @@ def _was_group_created(log: EventLog, group: str, until: int) -> bool:
     return any(stored.type == f"{POD_GROUP.name}Added" for stored in events)
 
 
-def position_before_deletion(cluster: Cluster, kind: Kind, key: str, last: int) -> int:
+def position_before_deletion(cluster: ClusterView, kind: Kind, key: str, last: int) -> int:
     """Return the log position just before an object's deletion began; `last` is where it last exists.
 
     A Pod's deletion begins with its deletionTimestamp, and a group's when its members start to end.
@@ -103,7 +103,7 @@ def position_before_deletion(cluster: Cluster, kind: Kind, key: str, last: int) 
     return min((each.position - 1 for each in together), default=last)
 
 
-def _last_ends_of_pods(cluster: Cluster, events: Sequence[Event]) -> list[Event]:
+def _last_ends_of_pods(cluster: ClusterView, events: Sequence[Event]) -> list[Event]:
     """Return the events that end or remove Pods, since a Pod was last created or came nearer to a start."""
     ends: list[Event] = []
     stages: dict[str, LifeStage] = {}

@@ -21,7 +21,7 @@ from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.state.state import State
 from ganger.store.log import PAGE, EventLog
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import visible_record_of, visible_records_of
 
 MAX_CANDIDATES: Final = 10
@@ -47,7 +47,7 @@ class AmbiguousName(NotFound):
 
 
 def find_of_stored_kind(
-    cluster: Cluster, state: State, kind: Kind, namespace: str, name: str, *, only: bool
+    cluster: ClusterView, state: State, kind: Kind, namespace: str, name: str, *, only: bool
 ) -> FoundObject | None:
     """Return the object in `namespace`, or, unless `only` is set, in the one namespace that has had it."""
     key = kind.key_of(namespace, name)
@@ -67,7 +67,7 @@ def find_of_stored_kind(
     return None
 
 
-def _has_ever_existed(cluster: Cluster, state: State, kind: Kind, key: str) -> bool:
+def _has_ever_existed(cluster: ClusterView, state: State, kind: Kind, key: str) -> bool:
     if visible_record_of(state, kind.name, key) is not None:
         return True
     return any(cluster.log.history(f"{kind.name}/{key}", limit=1))
@@ -124,7 +124,7 @@ def found_in_namespaces_text(namespaces: Sequence[str]) -> str:
     return f"found in {by_count(len(namespaces), 'namespace', 'namespaces')} {first_few(namespaces)}"
 
 
-def gangs_of_workload(cluster: Cluster, state: State, key: str) -> list[str]:
+def gangs_of_workload(cluster: ClusterView, state: State, key: str) -> list[str]:
     """Return the keys of the PodGroups derived from a Kubernetes 1.35 Workload, pending ones first."""
     namespace, _, name = key.partition("/")
     gang_keys = [

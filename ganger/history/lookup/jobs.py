@@ -10,10 +10,10 @@ from ganger.interpreting.workloads.jobs.ownership import (
     ownership_index_for,
     pods_and_groups_in,
 )
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 
-def top_level_job_of(cluster: Cluster, state: State, record: Pod | Group) -> Ref:
+def top_level_job_of(cluster: ClusterView, state: State, record: Pod | Group) -> Ref:
     """Return the top owner of a Pod or group; without one, its root group, or else the Pod itself.
 
     A group without an owner belongs to the job that created all of its Pods.
@@ -39,13 +39,13 @@ def top_level_job_of(cluster: Cluster, state: State, record: Pod | Group) -> Ref
     return Ref.parse(root.subject)
 
 
-def top_owner_of(cluster: Cluster, state: State, job: Ref) -> Ref:
+def top_owner_of(cluster: ClusterView, state: State, job: Ref) -> Ref:
     """Return the job under which `all_jobs` lists `job`, such as the CronJob of a Job."""
     node = ownership_index_for(state, OwnerLookup.for_cluster(cluster), job.namespace).jobs.get(job)
     return job if node is None else node.owner_chain[-1].ref
 
 
-def all_jobs(cluster: Cluster, state: State, namespace: str | None) -> list[Ref]:
+def all_jobs(cluster: ClusterView, state: State, namespace: str | None) -> list[Ref]:
     """Return all top-level jobs, also those without Pods, sorted by namespace and name."""
     jobs: set[Ref] = set()
     for place in namespaces_in(state) if namespace is None else [namespace]:

@@ -12,11 +12,11 @@ from ganger.history.lookup.find import FoundObject, ambiguous_name_error, namesa
 from ganger.interpreting.workloads.jobs.job_view import root_group_of
 from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.interpreting.workloads.jobs.owners import KIND_WORDS, OwnerMetadata, normalize_kind
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 
 def find_gangs_and_pods_of_job(
-    cluster: Cluster, state: State, workload: str, name: str, namespace: str, *, only: bool = False
+    cluster: ClusterView, state: State, workload: str, name: str, namespace: str, *, only: bool = False
 ) -> list[FoundObject]:
     """Return a job's gangs and single Pods, waiting ones first; deleted ones only if no others exist.
 
@@ -48,7 +48,7 @@ def find_gangs_and_pods_of_job(
     return [FoundObject(each_kind, key, job_name) for each_kind, key in root_groups_or_pods_of(state, owned)]
 
 
-def find_by_partial_owner_name(cluster: Cluster, state: State, part: str) -> list[FoundObject]:
+def find_by_partial_owner_name(cluster: ClusterView, state: State, part: str) -> list[FoundObject]:
     """Return the gangs and single Pods of jobs whose name contains `part` (or `namespace/part`)."""
     records: list[Pod | Group] = [*state.composites.values(), *state.groups.values(), *state.pods.values()]
     found: dict[FoundObject, None] = {}
@@ -64,7 +64,7 @@ def is_workload_kind(word: str) -> bool:
     return normalize_kind(word) in KIND_WORDS
 
 
-def _known_workload_kinds(cluster: Cluster, records: Sequence[Pod | Group]) -> set[str]:
+def _known_workload_kinds(cluster: ClusterView, records: Sequence[Pod | Group]) -> set[str]:
     """Return the well-known workload kinds, plus the kinds of the owners of these Pods and groups."""
     owners = {
         owner.kind.lower()
@@ -74,7 +74,7 @@ def _known_workload_kinds(cluster: Cluster, records: Sequence[Pod | Group]) -> s
     return {*KIND_WORDS, *owners}
 
 
-def _similar_hints(cluster: Cluster, records: Sequence[Pod | Group], kind: str, name: str) -> list[str]:
+def _similar_hints(cluster: ClusterView, records: Sequence[Pod | Group], kind: str, name: str) -> list[str]:
     known = {
         maker
         for _, each in OwnerLookup.for_cluster(cluster).pair_with_owners(records)
@@ -85,7 +85,7 @@ def _similar_hints(cluster: Cluster, records: Sequence[Pod | Group], kind: str, 
 
 
 def _find_deleted_gangs_of_job(
-    cluster: Cluster, state: State, kind: str, name: str, namespace: str | None
+    cluster: ClusterView, state: State, kind: str, name: str, namespace: str | None
 ) -> list[FoundObject]:
     """Return a job's deleted gangs and single Pods. Finds only those whose name contains the job's."""
     gone = find_deleted_by_name(cluster, state, name, namespace)
@@ -112,7 +112,7 @@ def deleted_gangs_and_lone_pods(gone: Sequence[DeletedObject], asked: str) -> li
 
 
 def _filter_by_workload(
-    cluster: Cluster, records: Sequence[Pod | Group], kind: str, name: str
+    cluster: ClusterView, records: Sequence[Pod | Group], kind: str, name: str
 ) -> list[Pod | Group]:
     return [
         record

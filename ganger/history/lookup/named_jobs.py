@@ -39,7 +39,7 @@ from ganger.interpreting.workloads.jobs.ownership import (
 from ganger.interpreting.workloads.jobs.registry import readers_in
 from ganger.interpreting.workloads.read_kinds.objects import is_kind_read
 from ganger.interpreting.workloads.undeclared_kinds import job_kinds_in
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import record_of
 
 NameMatch = Ref | list[FoundObject]
@@ -49,7 +49,7 @@ NameMatch = Ref | list[FoundObject]
 class JobFinder:
     """Finds jobs by name in `namespace`, then in all others unless `only` is set. Raises NotFound."""
 
-    def __init__(self, cluster: Cluster, state: State, namespace: str, *, only: bool) -> None:
+    def __init__(self, cluster: ClusterView, state: State, namespace: str, *, only: bool) -> None:
         self._cluster, self._state, self._namespace, self._only = cluster, state, namespace, only
         self._readers = readers_in(state)
 

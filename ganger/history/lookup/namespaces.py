@@ -6,7 +6,7 @@ from ganger.interpreting.workloads.jobs.ownership import namespaces_in
 from ganger.interpreting.workloads.read_scope import recorded_namespaces
 from ganger.interpreting.workloads.undeclared_kinds import job_kinds_in
 from ganger.store.log import PAGE
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 
 def current_namespaces(state: State) -> set[str]:
@@ -17,7 +17,7 @@ def current_namespaces(state: State) -> set[str]:
     return namespaces
 
 
-def has_had_namespace(cluster: Cluster, state: State, namespace: str) -> bool:
+def has_had_namespace(cluster: ClusterView, state: State, namespace: str) -> bool:
     """Return True if the namespace exists, or the log has a job, a group or a Pod of it."""
     if namespace in current_namespaces(state):
         return True
@@ -25,7 +25,7 @@ def has_had_namespace(cluster: Cluster, state: State, namespace: str) -> bool:
     return any(any(search(kind, "", page=1, namespace=namespace)) for kind in _job_and_gang_kinds(state))
 
 
-def logged_namespaces_with(cluster: Cluster, state: State, part: str) -> set[str]:
+def logged_namespaces_with(cluster: ClusterView, state: State, part: str) -> set[str]:
     """Return the namespaces that have had a job, a group or a Pod with `part` in its key."""
     return {
         key.partition("/")[0]

@@ -26,7 +26,7 @@ from ganger.history.lookup.made_by import deleted_gangs_and_lone_pods, root_grou
 from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.interpreting.workloads.jobs.owners import OwnerMetadata
 from ganger.interpreting.workloads.jobs.ownership import namespaces_in, ownership_index_for
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import record_of, visible_records_of
 
 _SIMILARITY_CUTOFF: Final = 0.75
@@ -35,7 +35,7 @@ _SHORT_NAME_CUTOFF: Final = 0.65
 
 
 def find_by_partial_name(
-    cluster: Cluster, state: State, text: str, namespace: str, *, only: bool = False
+    cluster: ClusterView, state: State, text: str, namespace: str, *, only: bool = False
 ) -> list[FoundObject]:
     """Find the one Pod, group or Node whose name equals or contains `text`.
 
@@ -67,7 +67,7 @@ def find_by_partial_name(
     raise with_date_of_cut(cluster.log, NotFound(message, name=text))
 
 
-def _did_you_mean_hint(cluster: Cluster, state: State, text: str) -> str:
+def _did_you_mean_hint(cluster: ClusterView, state: State, text: str) -> str:
     """Suggest a name in another namespace, else a similar name. Jobs come before their Pods."""
     ownerships = (
         ownership_index_for(state, OwnerLookup.for_cluster(cluster), each) for each in namespaces_in(state)
@@ -109,7 +109,7 @@ def _name_variants(found: FoundObject | Ref) -> set[str]:
 
 
 def _select_unambiguous_matches(
-    cluster: Cluster, state: State, candidates: Sequence[FoundObject], text: str, namespace: str
+    cluster: ClusterView, state: State, candidates: Sequence[FoundObject], text: str, namespace: str
 ) -> list[FoundObject]:
     """Return the best match for `text` among `candidates`, if any. Raises NotFound if ambiguous."""
     for matches in (
@@ -135,7 +135,7 @@ def _select_unambiguous_matches(
     return []
 
 
-def _has_exact_name(cluster: Cluster, state: State, matches: Sequence[FoundObject], name: str) -> bool:
+def _has_exact_name(cluster: ClusterView, state: State, matches: Sequence[FoundObject], name: str) -> bool:
     """Whether one of `matches`, or its workload, has exactly this name."""
     if any(each.key.rpartition("/")[2] == name for each in matches):
         return True
@@ -178,7 +178,7 @@ def _has_unreadable_min_count(state: State, pod: Pod) -> bool:
 
 
 def _matches_if_all_owned_by_job(
-    cluster: Cluster, state: State, matches: Sequence[FoundObject], name: str
+    cluster: ClusterView, state: State, matches: Sequence[FoundObject], name: str
 ) -> list[FoundObject]:
     if len({each.key.partition("/")[0] for each in matches}) > 1 or any(
         each.kind is not POD for each in matches

@@ -24,7 +24,7 @@ from ganger.history.lookup.made_by import find_by_partial_owner_name, is_workloa
 from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.interpreting.workloads.jobs.owners import normalize_kind
 from ganger.interpreting.workloads.jobs.ownership import namespaces_in, ownership_index_for
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import records_of
 
 MAX_SEARCH_CANDIDATES: Final = 2000
@@ -43,7 +43,7 @@ class SearchResult(NamedTuple):
 
 
 def search_objects(
-    cluster: Cluster, state: State, text: str, *, limit: int, sees: Callable[[str], bool]
+    cluster: ClusterView, state: State, text: str, *, limit: int, sees: Callable[[str], bool]
 ) -> list[SearchResult]:
     """Search objects by `[kind/][namespace/]part`, and return at most `limit`, groups first.
 
@@ -65,7 +65,7 @@ def search_objects(
     return [*(SearchResult(job.subject, "exists", "") for job in jobs), *results][:limit]
 
 
-def _matching_jobs(cluster: Cluster, state: State, text: str, sees: Callable[[str], bool]) -> list[Ref]:
+def _matching_jobs(cluster: ClusterView, state: State, text: str, sees: Callable[[str], bool]) -> list[Ref]:
     """Return the top-level jobs whose name contains `text`, except those known only from their Pods."""
     kind, part = _split_kind_prefix(text)
     if kind is not None or not state.read_objects:
@@ -85,7 +85,7 @@ def _matching_jobs(cluster: Cluster, state: State, text: str, sees: Callable[[st
 
 
 def _matching_objects(
-    cluster: Cluster, state: State, text: str, sees: Callable[[str], bool]
+    cluster: ClusterView, state: State, text: str, sees: Callable[[str], bool]
 ) -> list[FoundObject]:
     kind, part = _split_kind_prefix(text)
     named = [
@@ -114,7 +114,7 @@ def _split_kind_prefix(text: str) -> tuple[Kind | None, str]:
 
 
 def _objects_with_name_part(
-    cluster: Cluster, state: State, kind: Kind, part: str, sees: Callable[[str], bool]
+    cluster: ClusterView, state: State, kind: Kind, part: str, sees: Callable[[str], bool]
 ) -> Iterator[FoundObject]:
     """Yield the objects in the log or the State whose name contains `part`, shortest name first."""
 
@@ -135,7 +135,7 @@ def _key_has_exact_name(key: str, name: str) -> bool:
     return f"/{key.lower()}".endswith(f"/{name}")
 
 
-def _enclosing_groups(cluster: Cluster, state: State, match: FoundObject) -> set[str]:
+def _enclosing_groups(cluster: ClusterView, state: State, match: FoundObject) -> set[str]:
     if match.kind not in _PRIMARY_KINDS:
         return set()
     if match.kind is not POD or match.key in state.pods:
@@ -145,7 +145,7 @@ def _enclosing_groups(cluster: Cluster, state: State, match: FoundObject) -> set
     return {f"{POD_GROUP.name}/{added.group}"} if isinstance(added, PodAdded) and added.group else set()
 
 
-def to_search_result(cluster: Cluster, state: State, ref: Ref, owner: str = "") -> SearchResult:
+def to_search_result(cluster: ClusterView, state: State, ref: Ref, owner: str = "") -> SearchResult:
     """Return the hit for a job or an object, with its presence in `state`."""
     if _exists(cluster, state, ref):
         return SearchResult(ref.subject, "exists", owner)
@@ -154,7 +154,7 @@ def to_search_result(cluster: Cluster, state: State, ref: Ref, owner: str = "") 
     return SearchResult(ref.subject, "created later" if is_later else "deleted or missing", owner)
 
 
-def _exists(cluster: Cluster, state: State, ref: Ref) -> bool:
+def _exists(cluster: ClusterView, state: State, ref: Ref) -> bool:
     if find_kind(ref.kind) is not None:
         return ref.key in records_of(state, ref.kind)
     if any(

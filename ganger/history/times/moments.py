@@ -30,7 +30,7 @@ from ganger.history.times.written_times import (
 from ganger.store.chain import StoredEvent
 from ganger.store.errors import DamagedEvent
 from ganger.store.log import EventLog
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 MOMENT_FORMS = "a position (120), an RFC 3339 time (2026-01-01T00:00:00Z), a date or an age (2h)"
 
@@ -48,7 +48,7 @@ class Moment(NamedTuple):
     now: int
 
 
-def resolve_moment(cluster: Cluster, text: str, *, may_precede: bool = False) -> Moment:
+def resolve_moment(cluster: ClusterView, text: str, *, may_precede: bool = False) -> Moment:
     """Resolve a log position, a time or an age. Raises ValueError if invalid, Expired for the future.
 
     A position inside a decision means its end, and a time before the log begins raises Expired too. Neither
@@ -71,7 +71,7 @@ def resolve_moment(cluster: Cluster, text: str, *, may_precede: bool = False) ->
     return Moment(position, now)
 
 
-def as_start_of_period(cluster: Cluster, text: str | None, moment: Moment | None) -> Moment | None:
+def as_start_of_period(cluster: ClusterView, text: str | None, moment: Moment | None) -> Moment | None:
     """Move `moment` before the events of its very time, unless its `text` is a position."""
     if text is None or moment is None or text.isdecimal():
         return moment
@@ -87,7 +87,7 @@ def is_relative_time(text: str) -> bool:
     return False
 
 
-def human_time_to_rfc3339(cluster: Cluster, text: str, zone: tzinfo | None = UTC) -> str | None:
+def human_time_to_rfc3339(cluster: ClusterView, text: str, zone: tzinfo | None = UTC) -> str | None:
     """Convert a time such as `yesterday 14:30` to RFC 3339; None if it is in no such format.
 
     A date without a year gets a year that the log covers, if possible. Raises ValueError for an impossible
@@ -128,14 +128,14 @@ def parse_duration_us(text: str) -> int:
     return _age_match_to_us(span)
 
 
-def parse_time_us(cluster: Cluster, text: str) -> int:
+def parse_time_us(cluster: ClusterView, text: str) -> int:
     """Parse a log position, a time or an age to microseconds. Raises ValueError and Expired."""
     if text.isascii() and text.isdecimal():
         return _time_at_position(cluster, int(text))
     return _parse_age_or_time(cluster, text)
 
 
-def _time_at_position(cluster: Cluster, position: int) -> int:
+def _time_at_position(cluster: ClusterView, position: int) -> int:
     head = cluster.log.head()
     if position > head.position:
         raise Expired(f"position {position} is in the future: the log ends at {head.position}")
@@ -146,7 +146,7 @@ def _time_at_position(cluster: Cluster, position: int) -> int:
     return cluster.log.head_before_start().at if stored is None else stored.at
 
 
-def _parse_age_or_time(cluster: Cluster, text: str) -> int:
+def _parse_age_or_time(cluster: ClusterView, text: str) -> int:
     text = text.strip()
     seconds = parse_seconds_ago(text)
     age = AGE.fullmatch(text if seconds is None else f"{seconds}s")

@@ -12,7 +12,7 @@ from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.store.log import EventLog
 from ganger.store.skipped_damage import skipping_damage
 from ganger.worker.clocks import SystemClock
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 OVERDUE_US: Final = 30 * SECOND
 """The time without a commit after which a recorder counts as down: three heartbeats."""
@@ -21,14 +21,14 @@ _SIMULATION_REST_US: Final = 86_400 * SECOND
 """A simulation that has had no event for so long is taken to be over."""
 
 
-def present_time(cluster: Cluster) -> int:
+def present_time(cluster: ClusterView) -> int:
     """Return the "now" of a question, in microseconds. Read it once for a request, and pass it on."""
     if cluster.state.observed is None:
         return cluster.clock.now()
     return recorder_stop_time(cluster) or clock_time(cluster)
 
 
-def clock_time(cluster: Cluster) -> int:
+def clock_time(cluster: ClusterView) -> int:
     """Return the time of the cluster's clock (µs). The clock of an imported record stands at its end."""
     # The clock of a file already stands at its end.
     if isinstance(cluster.clock, SystemClock) and is_imported_record(cluster):
@@ -36,7 +36,7 @@ def clock_time(cluster: Cluster) -> int:
     return cluster.clock.now()
 
 
-def default_period_end(cluster: Cluster, now: int, since: int | None = None) -> int:
+def default_period_end(cluster: ClusterView, now: int, since: int | None = None) -> int:
     """Return the end of a period for which the user has named no end. It is usually `now`.
 
     A simulation runs in a time of its own, so once it is over, its nodes have not stood idle until today.
@@ -51,11 +51,11 @@ def default_period_end(cluster: Cluster, now: int, since: int | None = None) -> 
     return end
 
 
-def is_imported_record(cluster: Cluster) -> bool:
+def is_imported_record(cluster: ClusterView) -> bool:
     return cluster.state.observed is not None and cluster.log.last_recorder_commit_time() is None
 
 
-def recorder_stop_time(cluster: Cluster) -> int | None:
+def recorder_stop_time(cluster: ClusterView) -> int | None:
     """Return when the cluster's recorder stopped; None if it runs, or if the cluster never had a recorder."""
     heartbeat = cluster.log.last_recorder_commit_time()
     if heartbeat is None:
@@ -68,7 +68,7 @@ def recorder_stop_time(cluster: Cluster) -> int | None:
     return None
 
 
-def stopped_recorder_notes(cluster: Cluster, until: int) -> list[str]:
+def stopped_recorder_notes(cluster: ClusterView, until: int) -> list[str]:
     """Return a sentence if the recorder had stopped by the end of a period."""
     stopped = recorder_stop_time(cluster)
     if stopped is None or until < stopped:

@@ -30,6 +30,7 @@ from ganger.sources.saved.mapped_text import iter_releasing_mapped_pages
 from ganger.store.errors import StreamNotEmpty
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
+lazy from ganger.worker.listed_cluster import ListedCluster
 
 BATCH_SIZE: Final = 1000
 """Observations of one moment that are written as one batch."""
@@ -39,7 +40,7 @@ _NAME_KEPT_IN_PODS: Final = 50
 
 
 def write_sources_to_log(
-    cluster: Cluster,
+    cluster: Cluster | ListedCluster,
     clock: VirtualClock,
     sources: Sequence[ObservationSource],
     on_progress: Callable[[int], None] = lambda _: None,

@@ -18,9 +18,11 @@ from ganger.store.files.importing import import_log
 from ganger.store.log import ATTEMPT, EventLog
 from ganger.whatif.forking.record_replay import RecordReplayer
 from ganger.whatif.forking.request_replay import RequestReplayer
+from ganger.worker.atomic_commit import Write
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cluster_copy import folding_simulated_events
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.cycle_worker import Limits, Worker, earliest_time
 
 _MAX_IN_MEMORY_BYTES = 64 << 20
@@ -31,9 +33,9 @@ LIMITS = Limits(seconds=0.1)
 
 
 class _ForkedCluster(Cluster):
-    def _fold(self, events: Sequence[Event]) -> None:
+    def _write(self, write: Write, *, listing: bool = False) -> list[Event]:
         with folding_simulated_events():
-            super()._fold(events)
+            return super()._write(write, listing=listing)
 
 
 class Fork:
@@ -43,7 +45,7 @@ class Fork:
     writes to the parent's log. `attempts` counts the fork's scheduling attempts.
     """
 
-    def __init__(self, parent: Cluster, moment: Moment, body: bytes, head: int) -> None:
+    def __init__(self, parent: ClusterView, moment: Moment, body: bytes, head: int) -> None:
         self.branch = Branch(parent.log, moment.position)
         self.clock = VirtualClock(moment.now)
         self.cluster: Cluster = _ForkedCluster(
@@ -114,7 +116,7 @@ class AttemptSchedule:
         return self.next_attempt_time(fork) is None and fork.requests.next_position is None
 
 
-def attempt_schedule_of(parent: Cluster, after: int, until: int) -> AttemptSchedule | None:
+def attempt_schedule_of(parent: ClusterView, after: int, until: int) -> AttemptSchedule | None:
     """Return the scheduling attempts between two log positions; None for an observed cluster."""
     return None if parent.is_observed else AttemptSchedule(parent.log, after, until)
 
@@ -134,7 +136,7 @@ def save_fork(fork: Fork, name: str) -> LogHead:
         return import_log(branch.store, name, out, origin=origin)
 
 
-def create_forks(parent: Cluster, moment: Moment, count: int, *, head: int) -> list[Fork]:
+def create_forks(parent: ClusterView, moment: Moment, count: int, *, head: int) -> list[Fork]:
     """Create `count` forks of a cluster at `moment`, which must be the end of an event batch.
 
     They replay the parent's log up to position `head`. Raises Expired if the moment is not in the log.

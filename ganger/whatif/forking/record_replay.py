@@ -28,6 +28,7 @@ from ganger.whatif.forking.request_replay import RequestReplayer, replay_pod_upd
 from ganger.whatif.forking.simulated_pods import SimulatedPods, controller_uid_or
 from ganger.worker.batch import Batch
 from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.controllers.controller import existing_manifest
 from ganger.worker.cycle_worker import earliest_time
 from ganger.worker.kubelet import pod_status_of
@@ -249,7 +250,7 @@ _JOB_INDEX: Final = "batch.kubernetes.io/job-completion-index"
 class RecordReplayer(RequestReplayer):
     """Replays in a fork the user requests recorded from a real cluster. `PodReplayer` handles Pods."""
 
-    def __init__(self, record: Cluster, fork: Cluster, until: int) -> None:
+    def __init__(self, record: ClusterView, fork: Cluster, until: int) -> None:
         super().__init__(record, fork, until)
         self._record = record
         self._pods = PodReplayer(record.log, fork, until)

@@ -32,6 +32,7 @@ from ganger.store.log import EventLog
 from ganger.worker import kubelet, podgc
 from ganger.worker.batch import Batch
 from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.controllers import manager
 from ganger.worker.controllers.controller import existing_manifest
 from ganger.worker.controllers.volume_claims import with_finalizer_if_needed
@@ -45,7 +46,7 @@ class RequestReplayer:
     object, are skipped. The requests end at a damaged event, which then is in `damage`.
     """
 
-    def __init__(self, parent: Cluster, fork: Cluster, until: int) -> None:
+    def __init__(self, parent: ClusterView, fork: Cluster, until: int) -> None:
         self._fork = fork
         self._events = _request_events(parent.log, fork.position, until)
         self.damage: DamagedEvent | None = None

@@ -10,13 +10,13 @@ from ganger.domain import events as ev
 from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.workloads.jobs.pods_of_jobs import MADE_FOR_ROLE
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 
 class SimulatedPods:
     """Finds the simulated Pod that already does the work of a recorded Pod."""
 
-    def __init__(self, fork: Cluster) -> None:
+    def __init__(self, fork: ClusterView) -> None:
         self._fork = fork
         self._by_parent: dict[str, deque[str]] = {}
         """The keys of the Pods, both by the key of their group and by the uid of their controller."""

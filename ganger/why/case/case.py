@@ -27,7 +27,7 @@ from ganger.interpreting.workloads.trimming.declaration import ReadKind
 from ganger.trial.dry_run_scheduler import SharedStateCopy
 from ganger.trial.trial import Trial
 from ganger.why.case.scheduling_unit import SchedulingUnit
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import record_of
 lazy from ganger.history.stops import stops_of_job
 lazy from ganger.trial.admitted_gangs import assume_basic_policy
@@ -46,7 +46,7 @@ class Case:
     has the events since then, too, and `original` is the unchanged Case, which cluster messages refer to.
     """
 
-    cluster: Cluster
+    cluster: ClusterView
     state: State
     now: int
     ref: Ref

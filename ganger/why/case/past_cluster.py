@@ -52,13 +52,13 @@ from ganger.store.errors import DamagedEvent
 from ganger.store.log import ATTEMPT
 from ganger.store.skipped_damage import dropped_at_damage, left_out_if_unreadable, skip_or_raise
 from ganger.trial.dry_run_scheduler import EventPrefetcher
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import BuiltInObject, Record, record_of, visible_record_of
 
 _UNREAD_PODS: Final = "the Pods of other namespaces were not read and are not counted, so less may be free"
 
 
-def with_replayed_attempt_details(cluster: Cluster, analysis: Analysis, level: int) -> Analysis:
+def with_replayed_attempt_details(cluster: ClusterView, analysis: Analysis, level: int) -> Analysis:
     """Return the analysis with details from a replay of its logged attempt, as the detail level needs."""
     if analysis.attempt is not None and (level > 1 or (level == 1 and is_attempt_worth_replaying(analysis))):
         add_details = partial(add_repeated_details, level=level)
@@ -70,7 +70,7 @@ def with_replayed_attempt_details(cluster: Cluster, analysis: Analysis, level: i
 
 
 def _with_repeated_attempt(
-    cluster: Cluster,
+    cluster: ClusterView,
     analysis: Analysis,
     position: int,
     add_details: Callable[[Analysis, RepeatedAttempt], Analysis],
@@ -90,7 +90,7 @@ def _with_repeated_attempt(
     return with_replay_mismatch_note(analysis, again)
 
 
-def _repeat_matches_log(cluster: Cluster, again: RepeatedAttempt) -> bool:
+def _repeat_matches_log(cluster: ClusterView, again: RepeatedAttempt) -> bool:
     """Return True if repeating the attempt gives the logged result, as it does under the same rules."""
     if parse_rules_revision(again.attempt.scheduler) == RULES:
         return True
@@ -99,18 +99,18 @@ def _repeat_matches_log(cluster: Cluster, again: RepeatedAttempt) -> bool:
     )
 
 
-def _positions_of_event_batch(cluster: Cluster, position: int) -> range:
+def _positions_of_event_batch(cluster: ClusterView, position: int) -> range:
     """Return the log positions of the events that were committed together, starting at `position`."""
     rest = takewhile(lambda stored: decode_line(stored.line).batch == position, cluster.log.read(position))
     return range(position, position + 1 + sum(1 for _ in rest))
 
 
-def _prepare_repeated_attempt(cluster: Cluster, position: int) -> RepeatedAttempt:
+def _prepare_repeated_attempt(cluster: ClusterView, position: int) -> RepeatedAttempt:
     recorded = _read_recorded_attempt(cluster, position)
     return RepeatedAttempt(recorded, cluster.state_at(recorded.attempt.snapshot))
 
 
-def _read_recorded_attempt(cluster: Cluster | EventPrefetcher, position: int) -> RecordedAttempt:
+def _read_recorded_attempt(cluster: ClusterView | EventPrefetcher, position: int) -> RecordedAttempt:
     """Read a scheduling attempt from the log. If it repeats an earlier one, use that one's findings."""
     attempt = require_attempt_payload(cluster.event(position))
     if attempt.same_as is None:
@@ -119,7 +119,7 @@ def _read_recorded_attempt(cluster: Cluster | EventPrefetcher, position: int) ->
     return RecordedAttempt(position, attempt, attempt.same_as, findings)
 
 
-def read_attempt_if_intact(cluster: Cluster | EventPrefetcher, position: int) -> RecordedAttempt | None:
+def read_attempt_if_intact(cluster: ClusterView | EventPrefetcher, position: int) -> RecordedAttempt | None:
     """Read an attempt; None if it is damaged, or was pruned for that reason."""
     with dropped_at_damage(), suppress(Expired):
         return _read_recorded_attempt(cluster, position)
@@ -129,7 +129,7 @@ def read_attempt_if_intact(cluster: Cluster | EventPrefetcher, position: int) ->
 class PastCluster:
     """A cluster as it was at one log position, with look-ups in the log before that position."""
 
-    def __init__(self, cluster: Cluster, state: State, now: int) -> None:
+    def __init__(self, cluster: ClusterView, state: State, now: int) -> None:
         self.cluster = cluster
         self.state = state
         self.now = now

@@ -11,7 +11,7 @@ from ganger.domain.queue.queue import Entity
 from ganger.domain.state.state import State
 from ganger.trial.dry_run_scheduler import group_of_record, queue_entity_of
 from ganger.trial.trial import Trial
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 
 @dataclass(frozen=True)
@@ -24,7 +24,7 @@ class PendingPods:
     is_fork: bool = False
 
     @property
-    def cluster(self) -> Cluster:
+    def cluster(self) -> ClusterView:
         return self.trial.cluster
 
     @property

@@ -23,7 +23,7 @@ from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.dry_run import DryRunCycle, UnknownReason
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.planned_pods import PlannedJob, plan_job_with_all_pods
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import record_of
 
 RULES_OF_GROUPS: Final = "PodGroups"
@@ -82,7 +82,7 @@ def total_shortage_of_gated_gang(case: Case) -> str:
     return describe_total_shortage(case.cluster, case.state, unit.group)
 
 
-def describe_total_shortage(cluster: Cluster, state: State, group: Group) -> str:
+def describe_total_shortage(cluster: ClusterView, state: State, group: Group) -> str:
     """Describe a resource of which a gang requests more in total than all nodes have free, or return "".
 
     Skips gangs with bound Pods, which the total includes, and resources served by a DeviceClass.

@@ -43,7 +43,7 @@ from ganger.why.checks.reported_cause import with_scheduler_message
 from ganger.why.checks.sibling_waits import is_wait_for_sibling, with_sibling_waits_as_consequences
 from ganger.why.checks.stage_checks import FindingsByCheck, run_stage_checks
 from ganger.why.checks.started import has_started
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 lazy from ganger.why.checks.incomplete_input import without_unproven_absences
 lazy from ganger.why.checks.queue.volcano import with_pods_hidden_by_volcano
 lazy from ganger.why.checks.scheduling.autoscaler_outlook import with_autoscaler_in_mind
@@ -303,7 +303,7 @@ _STEPS: Final = (
 )
 
 
-def headline_text_for(cluster: Cluster, subject: str, now: int) -> str:
+def headline_text_for(cluster: ClusterView, subject: str, now: int) -> str:
     """Return the main reason why a Pod or group is blocked, as text; empty if nothing blocks it.
 
     The text names no object of another namespace, since tenants can read it. No State is copied and no remedy

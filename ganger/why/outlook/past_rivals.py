@@ -19,7 +19,7 @@ from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.quota_ledger import QuotaLedger, QuotaUse, flavors_at_admission
 from ganger.why.outlook.competing_jobs import scarcest_resource
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 MAX_FOLLOWED_EVENTS: Final = 200_000
 """Events that are read for one wait, the newest ones."""
@@ -198,7 +198,7 @@ class _NodeUsers:
 
 
 def _uses_by_owner(
-    cluster: Cluster,
+    cluster: ClusterView,
     uses: list[_CapacityUse],
     manifests: dict[str, int],
     own: str | None,

@@ -36,7 +36,7 @@ from ganger.why.checks.started import has_started, is_obviously_running
 from ganger.why.outlook.prospect import prospect_of
 from ganger.why.waiting.failed_checks import CheckGuard
 from ganger.why.waiting.many_jobs import ManyJobs, gpu_demand_of, is_counted_by_its_jobs
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 RECHECK_INTERVAL_US: Final = 60 * SECOND
 
@@ -99,7 +99,7 @@ class JobsByCause:
     One thread at a time may call `refresh_jobs`, and any thread `cached_jobs`.
     """
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: ClusterView) -> None:
         self._cluster = cluster
         self._position = 0
         self._checked: dict[str, dict[Ref, _CheckedJob]] = {}

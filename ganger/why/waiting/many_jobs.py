@@ -34,7 +34,7 @@ from ganger.why.case.job_gpus import (
 )
 from ganger.why.checks.reported_cause import with_reported_cause
 from ganger.why.checks.runner import findings_of
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 
 class ManyJobs:
@@ -42,7 +42,7 @@ class ManyJobs:
 
     def __init__(
         self,
-        cluster: Cluster,
+        cluster: ClusterView,
         state: State,
         now: int,
         *,

@@ -18,7 +18,7 @@ from ganger.interpreting.workloads.jobs.readers.batch import CronJobReader
 from ganger.trial.trial import budget_interrupts_cel
 from ganger.why.case.case import NO_JOB, Case
 from ganger.why.waiting.failed_checks import CheckGuard
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 lazy from ganger.why.next_runs.cron_jobs import active_cron_jobs
 
 log = logging.getLogger("ganger.why")
@@ -71,7 +71,7 @@ class NextRunRounds:
     One thread at a time may call `run_round`, and any thread `known_runs`.
     """
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: ClusterView) -> None:
         self._cluster = cluster
         self._tests: dict[Ref, _LastTest] = {}
         """Of the CronJobs that will create a Job. For `known_runs`, no key changes in place."""

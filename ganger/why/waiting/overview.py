@@ -47,7 +47,7 @@ from ganger.why.waiting.many_jobs import (
     is_counted_by_its_jobs,
 )
 from ganger.why.waiting.overview_items import UNTESTED_NEXT_RUNS, UnstartedJob, UnstartedJobs
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 
 class CheckTimeLimit:
@@ -71,7 +71,7 @@ class CheckTimeLimit:
 
 
 def unstarted_jobs_overview(
-    cluster: Cluster,
+    cluster: ClusterView,
     moment: Moment | None,
     namespace: str | None,
     sees: Callable[[str], bool] = always_visible,
@@ -128,7 +128,7 @@ def unstarted_jobs_overview(
 
 
 def unstarted_jobs(
-    cluster: Cluster,
+    cluster: ClusterView,
     state: State,
     now: int,
     namespace: str | None,

@@ -54,7 +54,6 @@ _TABLE_SIZES = "SELECT tbl_name, sum(pgsize) AS size FROM dbstat JOIN sqlite_mas
 
 
 class SQLite:
-    unlocked_limit = 0  # there are no round trips to save
     clock: str | None = None
 
     def __init__(self, url: URL, *, durable: bool, read_only: bool = False) -> None:
@@ -227,9 +226,6 @@ class SQLite:
 
     def needs_later_release(self, connection: Connection) -> bool:
         return bool(driver_of(connection).execute(UNMET_REQUIREMENTS).fetchall())
-
-    def write_if_head_unchanged(self, rows: RowsToWrite) -> bool:
-        raise NotImplementedError("SQLite appends under its lock")
 
     def disk_usage(self, connection: Connection, *, by_table: bool = True) -> DiskUsage:
         run = connection.exec_driver_sql

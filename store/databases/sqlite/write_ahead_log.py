@@ -82,7 +82,7 @@ def restart_wal(writer: Connection) -> bool:
         driver.execute("COMMIT")
     finally:
         driver.execute(f"PRAGMA journal_size_limit = {writer.info[WAL_LIMIT_KEY]}")
-    return size_of(writer.info[WAL_PATH_KEY]) < 2 * page_bytes
+    return size_of(writer.info[WAL_PATH_KEY]) < 2 * int(page_bytes)
 
 
 def copy_wal_into_file(writer: Connection) -> bool:

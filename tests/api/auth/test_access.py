@@ -165,7 +165,7 @@ def test_watch_and_log_streams_end_when_the_token_loses_access(
             if number == b"2":
                 write_tokens(tmp_path, ada=ADMIN | lost)
             api.clock.advance_to(api.clock.now() + RECHECK_US)
-            api.served.cluster.apply([pod(f"pod-{int(number) + 1}")])
+            api.served.requests.cluster.apply([pod(f"pod-{int(number) + 1}")])
 
     headers = Headers(bearer("ada") | {"Host": "localhost", "Accept": "text/event-stream, */*"}).raw
     scope = {"type": "http", "method": "GET", "path": path, "query_string": query, "headers": headers}

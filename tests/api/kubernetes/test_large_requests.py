@@ -212,7 +212,7 @@ def test_copies_that_double_an_object_are_refused_before_it_is_built(api: Api) -
 def test_an_object_beyond_the_limit_can_be_changed_scheduled_and_deleted(api: Api) -> None:
     large = pod("p") | {"a": HALF * 3}
     large["metadata"] |= {"finalizers": ["example.com/a", "example.com/b"]}
-    api.served.cluster.apply([node("n"), large])
+    api.served.requests.cluster.apply([node("n"), large])
     api.settle()
     assert api.get(f"{PODS}/p")["status"]["phase"] == "Running"
     for number in range(12):  # the generation gets a second digit

@@ -193,7 +193,7 @@ def _change(api: Api, path: str, name: str, change: str | None) -> None:
             urgent = pod(f"urgent-{name}", cpu="1")
             urgent["spec"]["priorityClassName"] = "system-node-critical"
             api.client.post(PODS, json=urgent)
-            Worker(api.served.cluster).step()
+            Worker(api.served.requests.cluster).step()
         case "settle":
             api.settle()
         case value:

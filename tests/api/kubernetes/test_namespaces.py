@@ -44,7 +44,7 @@ def test_default_can_be_read_and_labelled_but_not_deleted(api: Api) -> None:
 
 
 def test_default_of_another_cluster_can_be_applied(api: Api) -> None:
-    api.served.cluster.apply([namespace("default", uid="theirs")])
+    api.served.requests.cluster.apply([namespace("default", uid="theirs")])
     assert api.get(f"{NAMESPACES}/default")["metadata"]["uid"] == "theirs"
 
 

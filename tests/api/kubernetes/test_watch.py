@@ -285,7 +285,7 @@ class Live:
         self.broadcast: WatchBroadcaster = self.served.broadcast
 
     async def add(self, *names: str) -> None:
-        await asyncio.to_thread(self.served.cluster.apply, [node(name) for name in names])
+        await asyncio.to_thread(self.served.requests.cluster.apply, [node(name) for name in names])
 
     def watch(self, position: int) -> AsyncIterator[bytes]:
         return watch_event_lines(self.broadcast, ALL_NODES, position)

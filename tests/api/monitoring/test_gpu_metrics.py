@@ -27,20 +27,20 @@ LATER = {"allocatable": 8, "allocated b": 8, "waiting b": 0}
 def busy(api):
     """For an hour, a Pod in `a` has had 6 of 8 GPUs, and a gang in `b` has waited for all."""
     api.clusters.metrics.jobs.patience_s, api.clusters.metrics.jobs.pause = 60, 0
-    api.served.cluster.apply([node("n", gpu=8), pod("first", gpu=6, namespace="a")])
+    api.served.requests.cluster.apply([node("n", gpu=8), pod("first", gpu=6, namespace="a")])
     api.settle()
     members = [pod(f"gang-{number}", gpu=4, group="gang", namespace="b") for number in range(2)]
-    api.served.cluster.apply([group("gang", 2, namespace="b"), *members])
+    api.served.requests.cluster.apply([group("gang", 2, namespace="b"), *members])
     _advance(api, 3600)
     return api
 
 
 def _advance(api, seconds):
-    Worker(api.served.cluster).advance(api.clock, api.clock.now() + seconds * SECOND)
+    Worker(api.served.requests.cluster).advance(api.clock, api.clock.now() + seconds * SECOND)
 
 
 def _let_the_gang_start(api):
-    api.served.cluster.delete([(POD, "a/first")], grace=0)
+    api.served.requests.cluster.delete([(POD, "a/first")], grace=0)
     _advance(api, 60)
 
 
@@ -64,7 +64,7 @@ def test_gpu_and_wait_metrics_agree_with_the_usage_report(busy):
     assert [waits[limit] for limit in ("1.0", "1800.0", "3600.0", "604800.0", "+Inf")] == [1, 1, 2, 2, 2]
     since = busy.clock.now()
     _advance(busy, 3600)
-    busy.served.cluster.apply([node("last")])  # the log now reaches to the end of that hour
+    busy.served.requests.cluster.apply([node("last")])  # the log now reaches to the end of that hour
     assert _scrape(busy.client) == (gpus, waits)
     projection = build_projection(busy.served.cluster)
     total, hour = build_report(projection).total, build_report(projection, since=since)

@@ -129,7 +129,7 @@ def test_metrics_are_served_from_cache_while_the_cluster_is_locked(api: Api) -> 
     api.clusters.metrics.patience_s = 60
     before = api.client.get("/metrics").text
     with api.served.cluster.lock:
-        api.served.cluster.apply([node("n")])
+        api.served.requests.cluster.apply([node("n")])
         api.clusters.metrics.patience_s = 0
         assert api.client.get("/metrics").text == before
     api.clusters.metrics.patience_s = 60

@@ -40,7 +40,7 @@ def recorded(api, tmp_path):
     file = tmp_path / "cluster.json"
     file.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
     with open_file_source(file, file.name, ReadTally()) as source:
-        assert write_sources_to_log(api.served.cluster, api.clock, [source]) == []
+        assert write_sources_to_log(api.served.requests.cluster, api.clock, [source]) == []
     api.clusters.metrics.jobs.patience_s, api.clusters.metrics.jobs.pause = 60, 0
     return api
 

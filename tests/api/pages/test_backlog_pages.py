@@ -60,7 +60,7 @@ def _load_cluster(api: Api, folder: Path, objects: list[dict], *, listed: bool =
     file, changes = folder / "cluster.json", added(*objects)
     file.write_text(json.dumps(as_listed(changes)) if listed else "\n".join(map(json.dumps, changes)))
     with open_file_source(file, file.name, ReadTally()) as source:
-        assert write_sources_to_log(api.served.cluster, api.clock, [source]) == []
+        assert write_sources_to_log(api.served.requests.cluster, api.clock, [source]) == []
     api.served.pages.patience_s = 600
     return api
 
@@ -138,7 +138,7 @@ def test_paging_and_sorting_the_job_list_reuse_one_cached_check(
 
 def test_cached_job_list_is_refreshed_after_a_new_pod(api: Api) -> None:
     for count in (1, 2):
-        api.served.cluster.apply([pod(f"p{count}", cpu="1")])
+        api.served.requests.cluster.apply([pod(f"p{count}", cpu="1")])
         assert f" {count} job" in _page(api, "/ui?after=0").text
 
 
@@ -181,10 +181,10 @@ def test_totals_of_partly_checked_jobs_are_shown_as_lower_bounds(
 @pytest.mark.slow
 def test_pod_lists_on_node_and_pending_pod_pages_are_paginated(api: Api) -> None:
     names = [f"p{number:02}" for number in range(MEMBERS_PER_PAGE + 1)]
-    api.served.cluster.apply(
+    api.served.requests.cluster.apply(
         [node("n", cpu=str(len(names))), *(pod(name, cpu="1", node="n") for name in names)]
     )
-    api.served.cluster.apply([pod("waits", cpu="1")])
+    api.served.requests.cluster.apply([pod("waits", cpu="1")])
     api.settle()
     assert _on_all_pages(api, "/ui/nodes/n", r'pods/(p\d+)">Pod default/\w+</a>,?\n') == names
     holders = _on_all_pages(api, "/ui/namespaces/default/pods/waits", r'"object"><a [^>]*>Pod default/(\w+)')
@@ -193,7 +193,7 @@ def test_pod_lists_on_node_and_pending_pod_pages_are_paginated(api: Api) -> None
 
 @pytest.mark.slow
 def test_interrupted_report_projection_resumes_to_the_same_result(backlog: Api, tmp_path: Path) -> None:
-    cluster, tries = backlog.served.cluster, 0
+    cluster, tries = backlog.served.requests.cluster, 0
     with observed(tmp_path, added(*_backlog_objects())) as other:
         whole = build_projection(other)
     while True:
@@ -262,11 +262,11 @@ def test_tenant_sees_only_queued_jobs_of_its_own_namespaces(backlog: Api, tmp_pa
 @pytest.fixture
 def waited(api: Api) -> Api:
     """`late` of the namespace `zzteam` has waited an hour for its node, and runs."""
-    api.served.cluster.apply([pod("late", gpu=8, namespace="zzteam")])
+    api.served.requests.cluster.apply([pod("late", gpu=8, namespace="zzteam")])
     api.settle()
     api.clock.advance_to(api.clock.now() + 3_600 * SECOND)
     assert "The longest waits" not in _html(api, "/ui")
-    api.served.cluster.apply([node("n", gpu=8)])
+    api.served.requests.cluster.apply([node("n", gpu=8)])
     api.settle()
     return api
 
@@ -280,7 +280,7 @@ def test_longest_waits_respect_namespace_filter_and_tenant_access(waited: Api, t
 
 def test_timed_out_home_page_notes_that_longest_waits_are_omitted(api: Api) -> None:
     for name in "ab":
-        api.served.cluster.apply([node(name)])
+        api.served.requests.cluster.apply([node(name)])
         api.clock.advance_to(api.clock.now() + SECOND)
     api.served.pages.patience_s = 0
     assert "Finding the longest waits took too long" in _page(api, "/ui").text

@@ -37,7 +37,7 @@ def test_other_code_or_spelling_is_put_into_words(code: str, title: str) -> None
 
 @pytest.mark.parametrize("path", ["/ui", "/ui/decisions"])
 def test_list_shows_summary_and_title_and_links_to_the_code(api: Api, path: str) -> None:
-    api.served.cluster.apply([node("n", gpu=8), pod("choosy", nodeSelector={"zone": "z"})])
+    api.served.requests.cluster.apply([node("n", gpu=8), pod("choosy", nodeSelector={"zone": "z"})])
     api.settle()
     cause = api.get(f"{GANGER_V1}/why")["items"][0]["findings"][0]
     page = Page(api.client.get(path).text)

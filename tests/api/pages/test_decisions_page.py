@@ -26,7 +26,7 @@ def decided(api: Api) -> Api:
         [pod("trainer", gpu=1, namespace="lab")],
         [pod("big", cpu="9")],
     ):
-        api.served.cluster.apply(manifests)
+        api.served.requests.cluster.apply(manifests)
         api.settle()
         api.clock.advance_to(api.clock.now() + 3_600 * SECOND)
     return api

@@ -29,7 +29,7 @@ def test_fields_are_compared_with_the_version_before_of_the_same_object(api):
 
 
 def test_position_in_a_history_leads_to_the_words_of_that_history(api):
-    api.served.cluster.apply([node("n1"), pod("a")])
+    api.served.requests.cluster.apply([node("n1"), pod("a")])
     api.settle()
     assert "/ui/log/4" in Page(api.client.get("/ui/namespaces/default/pods/a").text).links
     assert "Pod default/a: attempt 1: Scheduled" in text_of(api, 3)
@@ -38,7 +38,7 @@ def test_position_in_a_history_leads_to_the_words_of_that_history(api):
 
 @pytest.mark.parametrize(("position", "code"), [("0", 410), ("9" * 30, 410), ("-1", 400), ("x", 400)])
 def test_position_without_an_event_gets_an_error_page(api, position, code):
-    api.served.cluster.apply([node("n1")])
+    api.served.requests.cluster.apply([node("n1")])
     reply = api.client.get(f"/ui/log/{position}")
     assert reply.status_code == code
     assert position in Page(reply.text).text
@@ -76,7 +76,7 @@ def test_later_events_of_a_rejection_have_its_cause(api):
 
 
 def test_rejection_keeps_the_message_of_the_scheduler_below_its_cause(api):
-    api.served.cluster.apply([node("n1", cpu="1"), pod("a", cpu="2")])
+    api.served.requests.cluster.apply([node("n1", cpu="1"), pod("a", cpu="2")])
     api.settle()
     lead = lead_of(api.client.get("/ui/log/3").text)
     assert lead.startswith("Unschedulable and stuck: ")

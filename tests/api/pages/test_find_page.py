@@ -105,7 +105,7 @@ def test_search_with_a_typo_suggests_similar_names(api: Api) -> None:
 
 
 def test_search_with_too_many_results_notes_the_truncation(api: Api) -> None:
-    api.served.cluster.apply([node(f"n{number}") for number in range(MAX_RESULTS + 1)])
+    api.served.requests.cluster.apply([node(f"n{number}") for number in range(MAX_RESULTS + 1)])
     assert f"the first {MAX_RESULTS}." in _search_page(api, "n").text
 
 

@@ -30,9 +30,11 @@ ROWS = [
 
 @pytest.fixture
 def gangs(api: Api) -> Api:
-    api.served.cluster.apply([node("n0", cpu="10"), group("g", 2), *group_with_pods("f", 2, [20, 20])])
+    api.served.requests.cluster.apply(
+        [node("n0", cpu="10"), group("g", 2), *group_with_pods("f", 2, [20, 20])]
+    )
     for name in "abcde":
-        api.served.cluster.apply(group_with_pods(name, 2, [1, 1]))
+        api.served.requests.cluster.apply(group_with_pods(name, 2, [1, 1]))
     api.settle()
     for phase, names in {"Succeeded": "a-0 a-1 b-0 d-0", "Failed": "b-1 e-0"}.items():
         for name in names.split():
@@ -55,7 +57,7 @@ def test_a_tenant_pages_through_its_gangs_with_the_waiting_first(
     gangs: Api, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.setattr(routes, "ROWS_PER_PAGE", 1)
-    gangs.served.cluster.apply([group("secret", 1, namespace="other")])
+    gangs.served.requests.cluster.apply([group("secret", 1, namespace="other")])
     require_tokens(gangs, tmp_path, ada={"namespaces": ["default"]})
     gangs.client.headers.update(bearer("ada"))
     assert _rows_of_all_pages(gangs, "/ui/podgroups") == ROWS
@@ -107,9 +109,9 @@ def test_a_tree_has_the_group_resource_and_colour_of_its_headline(
 ) -> None:
     """The scheduler stops at `a` in both cases, and never tries `b`."""
     busy = pod("busy", cpu="4", node="n0", restartPolicy="Never")
-    api.served.cluster.apply([node("n0", cpu="4", gpu=8), busy, composite("top", 2)])
-    api.served.cluster.apply(group_with_pods("a", 1, [2], parent="top"))
-    api.served.cluster.apply(group_with_pods("b", 1, [0], parent="top", pods={"gpu": gpus}))
+    api.served.requests.cluster.apply([node("n0", cpu="4", gpu=8), busy, composite("top", 2)])
+    api.served.requests.cluster.apply(group_with_pods("a", 1, [2], parent="top"))
+    api.served.requests.cluster.apply(group_with_pods("b", 1, [0], parent="top", pods={"gpu": gpus}))
     api.settle()
     html = api.client.get("/ui/namespaces/default/compositepodgroups/top").text
     assert f'<b class="{tone}">{outlook}:</b> PodGroup {marked} ' in html
@@ -122,8 +124,8 @@ def test_a_tree_has_the_group_resource_and_colour_of_its_headline(
 def test_a_group_that_a_taint_keeps_out_is_not_said_to_lack_a_resource(api: Api) -> None:
     tainted = node("n0", cpu="4", gpu=8)
     tainted["spec"] = {"taints": [{"key": "reserved", "effect": "NoSchedule"}]}
-    api.served.cluster.apply([tainted, composite("top", 1)])
-    api.served.cluster.apply(group_with_pods("a", 1, [2], parent="top"))
+    api.served.requests.cluster.apply([tainted, composite("top", 1)])
+    api.served.requests.cluster.apply(group_with_pods("a", 1, [2], parent="top"))
     api.settle()
     html = api.client.get("/ui/namespaces/default/compositepodgroups/top").text
     (row,) = re.findall(r'<div class="decided bad">.*?</div>', html, re.DOTALL)

@@ -34,7 +34,7 @@ def test_cli_page_and_agent_show_the_same_headline_and_remedies(
     run(["why", f"{kind}/{name}", "-n", namespace, "-f", str(file), "--level", "2"])
     terminal = capsys.readouterr().out
     with open_file_source(file, file.name, ReadTally()) as source:
-        write_sources_to_log(api.served.cluster, api.clock, [source])
+        write_sources_to_log(api.served.requests.cluster, api.clock, [source])
     page = Page(api.client.get(f"/ui/namespaces/{namespace}/{kind}s/{name}").text).text
 
     assert " ".join(terminal.split()).startswith(told["summary"])
@@ -51,7 +51,7 @@ def test_cli_page_and_agent_show_the_same_headline_and_remedies(
 
 def test_event_message_has_the_same_redacted_cause_as_tenant_headline(api: Api) -> None:
     """The Event lacks the outlook and the holders, which change with each job that comes or goes."""
-    cluster, holder = api.served.cluster, pod("secret", gpu=4, node="n0")
+    cluster, holder = api.served.requests.cluster, pod("secret", gpu=4, node="n0")
     holder["metadata"]["namespace"] = "other"
     cluster.apply([node("n0", gpu=8), holder, group("g", 1), pod("a", gpu=8, group="g")])
     api.settle()

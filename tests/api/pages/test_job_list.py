@@ -39,7 +39,7 @@ def _names(page: Page) -> list[str]:
 @pytest.mark.parametrize("dump", DUMPS, ids=lambda each: each.stem)
 def test_job_list_counts_match_the_why_route_and_the_metrics(api: Api, dump: Path) -> None:
     with open_file_source(dump, dump.name, ReadTally()) as source:
-        assert write_sources_to_log(api.served.cluster, api.clock, [source]) == []
+        assert write_sources_to_log(api.served.requests.cluster, api.clock, [source]) == []
     api.clusters.metrics.jobs.patience_s, api.clusters.metrics.jobs.pause = 60, 0
     told, html = api.get(f"{GANGER_V1}/why")["items"], api.client.get("/ui").text
     page = Page(html)
@@ -67,7 +67,7 @@ def busy(api: Api) -> Api:
     gated = pod("gated", gpu=1, namespace="team", schedulingGates=[{"name": "example.com/wait"}])
     gang = [group("big", 2), *(pod(name, gpu=8, group="big") for name in "ab")]
     for objects in ([node("n", gpu=8), pod("runs", gpu=8)], [pod("old", gpu=4)], [gated], gang):
-        api.served.cluster.apply(objects)
+        api.served.requests.cluster.apply(objects)
         api.settle()
         api.clock.advance_to(api.clock.now() + 3_600 * SECOND)
     return api
@@ -79,7 +79,7 @@ def test_node_list_marks_nodes_not_ready_tainted_open_or_cordoned(api: Api) -> N
 
     lost = tainted("a", "node.kubernetes.io/unreachable")
     others = tainted("b", "spare"), tainted("c", "spare", "PreferNoSchedule"), node("d", unschedulable=True)
-    api.served.cluster.apply([lost, *others])
+    api.served.requests.cluster.apply([lost, *others])
     states = re.findall(r'class="state (\w+)"', api.client.get("/ui/nodes").text)
     assert states == ["NotReady", "tainted", "open", "cordoned"]
 
@@ -94,7 +94,7 @@ def test_a_row_has_age_gpus_outlook_stage_and_cause(busy: Api) -> None:
 
 def test_job_list_distinguishes_waiting_jobs_from_stuck_jobs(api: Api) -> None:
     runs = pod("runs", gpu=8, node="n", restartPolicy="Never")
-    api.served.cluster.apply([node("n", gpu=8), runs, pod("small", gpu=8), pod("wide", gpu=16)])
+    api.served.requests.cluster.apply([node("n", gpu=8), runs, pod("small", gpu=8), pod("wide", gpu=16)])
     api.settle()
     text = _page(api, "/ui").text
     assert re.search(r"small Pod in default \w+ 8 waiting scheduling", text)
@@ -122,26 +122,26 @@ def test_job_list_is_filtered_and_sorted_by_query_parameters(busy: Api, query: s
 
 
 def test_sort_by_stage_follows_the_order_in_which_a_job_starts(busy: Api) -> None:
-    busy.served.cluster.apply([pod("awakes", node="n")])
+    busy.served.requests.cluster.apply([pod("awakes", node="n")])
     assert _names(_page(busy, "/ui?sort=stage"))[-2:] == ["awakes", "runs"]
     assert _names(_page(busy, "/ui?sort=-stage"))[0] == "awakes"
 
 
 def test_cluster_without_nodes_shows_no_usage_total(api: Api) -> None:
-    api.served.cluster.apply([pod("a", cpu="1")])
+    api.served.requests.cluster.apply([pod("a", cpu="1")])
     assert "in use in the cluster" not in _page(api, "/ui").text
 
 
 @pytest.mark.parametrize("lacks", [(), ("pods were read in namespace default only",)])
 def test_cluster_usage_is_hidden_if_pods_of_only_one_namespace_were_read(api: Api, lacks) -> None:
     added = NodeAdded(key="n1", object=msgspec.Raw(canonical_json(node("n1"))))
-    api.served.cluster.append_observed([ClusterObserved(source="api", lacks=lacks), added])
+    api.served.requests.cluster.append_observed([ClusterObserved(source="api", lacks=lacks), added])
     assert ("in use in the cluster" in _page(api, "/ui").text) is not bool(lacks)
 
 
 def test_next_page_of_job_list_preserves_filter_and_sort_order(api: Api) -> None:
     names = [f"p{number:03}" for number in range(JOBS_PER_PAGE + 1)]
-    api.served.cluster.apply([*(pod(name, cpu="1") for name in names), pod("a", namespace="a")])
+    api.served.requests.cluster.apply([*(pod(name, cpu="1") for name in names), pod("a", namespace="a")])
     first = _page(api, "/ui?namespace=default&sort=-job")
     assert f"1 to {JOBS_PER_PAGE} of {JOBS_PER_PAGE + 1} jobs" in first.text
     (more,) = {link for link in first.links if "after=" in link}

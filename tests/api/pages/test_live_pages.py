@@ -231,7 +231,7 @@ def test_part_for_which_the_server_is_too_busy_is_marked_for_another_load(
     def refuse(*_: object, **__: object) -> None:
         raise TooManyRequests("busy")
 
-    api.served.cluster.apply([group("g", min_count=1), pod("a", group="g")])
+    api.served.requests.cluster.apply([group("g", min_count=1), pod("a", group="g")])
     assert "data-behind" not in api.client.get(f"/ui{GANG}").text
     monkeypatch.setattr(HelpCache, "explain_with_remedies", refuse)
     assert "data-behind" in api.client.get(f"/ui{GANG}").text
@@ -278,6 +278,6 @@ def test_page_is_marked_out_of_date_during_a_recording_gap(page: Page, folder: P
 
 @pytest.mark.parametrize("path", ["", "/decisions", "/nodes", "/nodes/n", GANG])
 def test_page_subscribes_to_log_stream_unless_it_shows_a_past_moment(api: Api, path: str) -> None:
-    api.served.cluster.apply([node("n"), group("g", min_count=1)])
+    api.served.requests.cluster.apply([node("n"), group("g", min_count=1)])
     assert 'data-stream="/ganger/v1/log?after=2' in api.client.get(f"/ui{path}").text
     assert "data-stream" not in api.client.get(f"/ui{path}?at=2").text

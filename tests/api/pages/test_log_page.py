@@ -47,7 +47,7 @@ def test_pages_have_each_step_once_in_both_directions_without_deciding(api, monk
 
 
 def test_past_page_ends_with_the_whole_batch_of_its_moment(api):
-    api.served.cluster.apply([node("n"), *group_with_pods("g", 2, [1, 1])])
+    api.served.requests.cluster.apply([node("n"), *group_with_pods("g", 2, [1, 1])])
     api.settle()
     (row,) = rows_of(api.client.get("/ui/log?at=2").text)
     assert row.endswith("default/g: quorum met, queued")
@@ -73,7 +73,7 @@ def test_tenant_sees_only_own_events_and_effects(api, tmp_path):
 
 @pytest.mark.parametrize(("query", "code"), [("after=9", 410), ("before=-1", 400), ("after=0&before=2", 400)])
 def test_bad_position_gets_an_error_page(api, query, code):
-    api.served.cluster.apply([node("n")])
+    api.served.requests.cluster.apply([node("n")])
     assert api.client.get(f"/ui/log?{query}").status_code == code
 
 
@@ -82,7 +82,7 @@ def test_empty_log_says_so(api):
 
 
 def test_event_leads_to_its_neighbours_and_to_its_step(api):
-    api.served.cluster.apply([node("a"), node("b"), node("c")])
+    api.served.requests.cluster.apply([node("a"), node("b"), node("c")])
     pages = follow(api, "/ui/log/1", "next")
     assert [re.search(r"Node (\w) created", page)[1] for page in pages] == ["a", "b", "c"]
     assert follow(api, "/ui/log/3", "prev") == pages[::-1]

@@ -44,7 +44,9 @@ def test_node_map_shows_a_gang_pending_then_placed_then_is_empty(api: Api) -> No
 
 @pytest.mark.slow
 def test_node_map_marks_nodes_reserved_for_a_long_waiting_pod(api: Api) -> None:
-    api.served.cluster.configure(configuration(ganger={"policy": "gpu", "holdAfter": "1m", "holdFactor": 0}))
+    api.served.requests.cluster.configure(
+        configuration(ganger={"policy": "gpu", "holdAfter": "1m", "holdFactor": 0})
+    )
     api.post(f"{CORE}/nodes", node("a", gpu=8))
     api.post(PODS, pod("other", node="a", gpu=1, restartPolicy="Never"), pod("big", gpu=8))
     api.settle()

@@ -22,7 +22,7 @@ def mixed(api: Api) -> Api:
     failing = node("n2", gpu=6, labels={MODEL: "H100", "zone": "a"})
     failing["status"]["capacity"] = {**failing["status"]["allocatable"], GPU: "8"}
     lost = [{"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}]
-    api.served.cluster.apply(
+    api.served.requests.cluster.apply(
         [
             node("n1", gpu=8, labels={MODEL: "H100"}, unschedulable=True),
             failing,
@@ -32,7 +32,7 @@ def mixed(api: Api) -> Api:
         ]
     )
     on_nodes = (("n1", 2), ("n2", 4), ("n10", 2))
-    api.served.cluster.apply(
+    api.served.requests.cluster.apply(
         [pod(f"on-{name}", gpu=gpus, node=name, namespace="zz") for name, gpus in on_nodes]
     )
     return api
@@ -106,7 +106,7 @@ def test_node_shows_not_ready_and_free_as_upper_bound_if_pods_are_unread(
     down = node("n1", gpu=8)
     down["status"]["conditions"] = [{"type": "Ready", "status": "Unknown"}]
     added = NodeAdded(key="n1", object=msgspec.Raw(canonical_json(down)))
-    api.served.cluster.append_observed([ClusterObserved(source="api", lacks=lacks), added])
+    api.served.requests.cluster.append_observed([ClusterObserved(source="api", lacks=lacks), added])
     text = Page(api.client.get("/ui/nodes").text).text
     assert "n1 NotReady" in text
     assert ("less may be free" in text, "free, at most" in text) == (bool(lacks),) * 2
@@ -114,7 +114,7 @@ def test_node_shows_not_ready_and_free_as_upper_bound_if_pods_are_unread(
 
 def test_a_node_shows_its_labels_of_that_time_as_links_to_the_nodes_with_them(mixed: Api) -> None:
     before = mixed.served.cluster.state.position
-    mixed.served.cluster.apply([node("n2", gpu=6, labels={"zone": "b"})])
+    mixed.served.requests.cluster.apply([node("n2", gpu=6, labels={"zone": "b"})])
     now = Page(mixed.client.get("/ui/nodes/n2").text)
     assert _names(mixed, next(link for link in now.links if "zone" in link)) == ["n2"]
     then = Page(mixed.client.get(f"/ui/nodes/n2?at={before}").text)

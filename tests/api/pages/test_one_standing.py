@@ -30,16 +30,16 @@ def member(name, **spec):
 
 
 def wait(api, seconds):
-    Worker(api.served.cluster).advance(api.clock, api.clock.now() + seconds * SECOND)
+    Worker(api.served.requests.cluster).advance(api.clock, api.clock.now() + seconds * SECOND)
 
 
 def apply(api, *manifests, seconds=60):
-    api.served.cluster.apply(manifests)
+    api.served.requests.cluster.apply(manifests)
     wait(api, seconds)
 
 
 def delete(api, kind, *names):
-    api.served.cluster.delete([(kind, f"default/{name}") for name in names], grace=0)
+    api.served.requests.cluster.delete([(kind, f"default/{name}") for name in names], grace=0)
     wait(api, 60)
 
 
@@ -123,9 +123,9 @@ def test_the_table_calls_only_a_gang_with_its_minimum_scheduled(api):
 
     apply(api, node("n", cpu="3"), group("g", 2), *map(member, "abc"))
     assert end("a", "Succeeded") == "Scheduled"
-    api.served.cluster.delete([(POD, "default/b")])
+    api.served.requests.cluster.delete([(POD, "default/b")])
     assert status_in_table(api) == "Scheduled"
-    api.served.cluster.delete([(POD, "default/c")])
+    api.served.requests.cluster.delete([(POD, "default/c")])
     assert status_in_table(api) == "PartlyScheduled"
     wait(api, 60)
     assert status_in_table(api) == "Gated"

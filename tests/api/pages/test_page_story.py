@@ -169,9 +169,9 @@ def test_node_map_notes_that_it_is_newer_than_the_last_attempt(api: Api) -> None
     nodes = [node(f"n{index}", gpu=8) for index in range(4)]
     holders = [pod(f"holder-{index}", gpu=8, node=f"n{index}") for index in range(2)]
     members = [pod(f"m{index}", gpu=8, group="g") for index in range(4)]
-    api.served.cluster.apply([*nodes, *holders, group("g", 4), *members])
+    api.served.requests.cluster.apply([*nodes, *holders, group("g", 4), *members])
     api.settle()
-    api.served.cluster.delete([(POD, "default/holder-0")], grace=0)
+    api.served.requests.cluster.delete([(POD, "default/holder-0")], grace=0)
     text = _text(api)
     told = api.get(f"{GANGER_V1}/namespaces/default/podgroups/g/why")
     assert shorten_gpu_amounts(told["findings"][0]["clauses"][0]) in text

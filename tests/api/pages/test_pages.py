@@ -273,7 +273,7 @@ def test_object_pages_show_every_text_of_the_why_answer_at_each_level(
 @pytest.mark.parametrize("level", rounds([3], full=[1, 2, 3]))
 def test_page_shows_taint_obstacles_and_preemption_candidates(api: Api, level: int) -> None:
     tainted = [{"key": "dedicated", "value": "search", "effect": "NoSchedule"}]
-    apply = api.served.cluster.apply
+    apply = api.served.requests.cluster.apply
     apply(
         [
             priority_class("high", 100),
@@ -313,7 +313,7 @@ def test_observed_gang_page_shows_scheduler_message_and_gangers_verdict(api: Api
     file = tmp_path / "observed.json"
     file.write_text("\n".join(map(json.dumps, recorded("coscheduling/gang-lacks-gpus")[:208])))
     with open_file_source(file, file.name, ReadTally()) as source:
-        assert write_sources_to_log(api.served.cluster, api.clock, [source]) == []
+        assert write_sources_to_log(api.served.requests.cluster, api.clock, [source]) == []
     gang = "/namespaces/default/podgroups/train"
     told = api.get(f"{GANGER_V1}{gang}/why")
     page = _page(api, f"/ui{gang}")
@@ -435,7 +435,7 @@ def test_search_by_kind_and_name_redirects_to_the_object_page(rejected: Api) -> 
 
 def test_long_pod_list_continues_on_a_next_page(api: Api) -> None:
     names = [f"p{number:03}" for number in range(ROWS_PER_PAGE + 1)]
-    api.served.cluster.apply([pod(name, cpu="1") for name in names])
+    api.served.requests.cluster.apply([pod(name, cpu="1") for name in names])
     first = _page(api, "/ui/pods")
     (more,) = [link for link in first.links if "after=" in link]
     assert f"/ui/namespaces/default/pods/{names[-1]}" not in first.links
@@ -448,7 +448,7 @@ def test_long_pod_list_continues_on_a_next_page(api: Api) -> None:
 def test_long_node_history_continues_on_a_next_page(api: Api) -> None:
     api.post(NODES, node("n1", cpu="1"))
     for number in range(ROWS_PER_PAGE):
-        api.served.cluster.apply([node("n1", cpu=str(number + 2))])
+        api.served.requests.cluster.apply([node("n1", cpu=str(number + 2))])
     (more,) = [link for link in _page(api, "/ui/nodes/n1").links if "after=" in link]
     rest = _page(api, more)
     assert f"/ui/nodes/n1?level=1&at={ROWS_PER_PAGE + 1}" in rest.links

@@ -13,12 +13,12 @@ RELEASING = configuration(ganger={"policy": "gpu", "releaseShortGangAfter": "1m"
 
 def _add_short_gang(api: Api) -> None:
     """Two of three members are left, and another Pod could use their room."""
-    api.served.cluster.configure(configuration(ganger={"policy": "gpu"}))
+    api.served.requests.cluster.configure(configuration(ganger={"policy": "gpu"}))
     api.post(f"{CORE}/nodes", node("a", gpu=3))
     api.post(GROUPS, group("g", 3))
     api.post(PODS, *(pod(f"g-{number}", gpu=1, group="g") for number in range(3)))
     api.settle()
-    api.served.cluster.delete([(POD, "default/g-2")])
+    api.served.requests.cluster.delete([(POD, "default/g-2")])
     api.post(PODS, pod("other", gpu=3))
     api.settle()
     api.clock.advance_to(api.clock.now() + 300 * SECOND)
@@ -34,7 +34,7 @@ def test_whatif_calls_pods_of_a_short_gang_released_not_preempted(api: Api) -> N
 
 def test_page_and_history_call_a_short_gang_released_not_preempted(api: Api) -> None:
     _add_short_gang(api)
-    api.served.cluster.configure(RELEASING)
+    api.served.requests.cluster.configure(RELEASING)
     api.settle()
     page = api.client.get("/ui/namespaces/default/podgroups/g").text
     story = api.client.get("/ganger/v1/namespaces/default/podgroups/g/history?view=story").text

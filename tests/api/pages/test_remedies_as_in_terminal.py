@@ -135,6 +135,6 @@ def test_jobs_gangs_and_pods_offer_the_remedies_of_the_terminal(api: Api, saved:
     ids=["gang of another scheduler", "Pod of another scheduler", "no Pods", "no group"],
 )
 def test_object_that_is_in_no_queue_has_remedies(api: Api, pods: list[dict], subject: str) -> None:
-    api.served.cluster.apply([node("n1"), group("g", min_count=2), *pods])
+    api.served.requests.cluster.apply([node("n1"), group("g", min_count=2), *pods])
     api.settle()
     assert _assert_page_has_printed_remedies(api, subject)

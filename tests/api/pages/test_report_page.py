@@ -69,7 +69,7 @@ def busy(api: Api) -> Api:
     """`a` has the node for three hours. From the second hour on, 25 Pods of `b` wait."""
     waiters = [pod(f"w{number:02}", gpu=8, namespace="b") for number in range(25)]
     for objects, hours in (([node("n", gpu=8), pod("runs", gpu=8, namespace="a")], 1), (waiters, 2)):
-        api.served.cluster.apply(objects)
+        api.served.requests.cluster.apply(objects)
         api.settle()
         api.clock.advance_to(api.clock.now() + hours * HOUR)
     return api
@@ -160,7 +160,7 @@ def test_report_links_a_deleted_podless_job_to_the_time_it_waited(api: Api) -> N
 def test_in_a_saved_cluster_only_a_job_that_still_waits_has_a_link(api: Api) -> None:
     dump = REPO / "examples" / "clusters" / "kueue-lent.json"
     with open_file_source(dump, dump.name, ReadTally()) as source:
-        assert write_sources_to_log(api.served.cluster, api.clock, [source]) == []
+        assert write_sources_to_log(api.served.requests.cluster, api.clock, [source]) == []
     page = _page(api, "/ui/report")
     (link,) = (each for each in page.links if "/namespaces/" in each)
     assert "research/old" in page.text

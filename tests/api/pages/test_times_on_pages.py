@@ -14,7 +14,7 @@ CORDONED = node("n1", gpu=8) | {"spec": {"unschedulable": True}}
 
 
 def apply(api: Api, *objects, then_hours: int) -> None:
-    api.served.cluster.apply(objects)
+    api.served.requests.cluster.apply(objects)
     api.settle()
     api.clock.advance_to(api.clock.now() + then_hours * HOUR)
 

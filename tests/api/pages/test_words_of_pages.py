@@ -90,7 +90,9 @@ def test_messages_of_other_programs(api: Api, tmp_path: Path, saved: str) -> Non
 
 
 def test_command_in_a_remedy_is_shown_as_code(api: Api) -> None:
-    api.served.cluster.apply([node("n"), group("g", min_count=1), pod("a", group="g", schedulerName="other")])
+    api.served.requests.cluster.apply(
+        [node("n"), group("g", min_count=1), pod("a", group="g", schedulerName="other")]
+    )
     api.settle()
     assert "<code>ganger config set</code>" in api.client.get("/ui/namespaces/default/podgroups/g").text
     assert "/podgroups/*" in _assert_words_of_pages(api, "/ui")

@@ -31,7 +31,7 @@ def _serve(api, tmp_path, objects, namespace):
     file = tmp_path / "cluster.json"
     file.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
     with open_file_source(file, file.name, ReadTally()) as source:
-        assert write_sources_to_log(api.served.cluster, api.clock, [source]) == []
+        assert write_sources_to_log(api.served.requests.cluster, api.clock, [source]) == []
 
 
 def _other_tenant_copy(objects, namespace):
@@ -113,7 +113,7 @@ def test_a_writer_of_another_namespace_is_visible_only_to_admins(api, tmp_path):
     deleted = NodeDeleted(key="gone", uid="1")
     manifest = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "gone", "uid": "1"}}
     added = NodeAdded(key="gone", object=msgspec.Raw(msgspec.json.encode(manifest)))
-    api.served.cluster.append_observed([added, deleted], writers={0: writers, 1: writers})
+    api.served.requests.cluster.append_observed([added, deleted], writers={0: writers, 1: writers})
     assert writers.object in api.client.get(f"{GANGER_V1}/log?limit=1000", headers=ADMIN).text
     for url in (f"{GANGER_V1}/log?limit=1000", f"{GANGER_V1}/nodes/gone/history", "/ui/nodes/gone"):
         reply = api.client.get(url, headers=READER)

@@ -200,8 +200,8 @@ def test_volumes_and_devices_leak_no_claim_names_of_another_tenant(api: Api) -> 
     )
     attachment = json.loads(json.dumps(example("VolumeAttachment")).replace("acme-old", "pvc-zzdata"))
     for manifests in ([*shared, *theirs], [*own, attachment]):
-        api.served.cluster.apply(manifests)
-        Worker(api.served.cluster).advance(api.clock, api.clock.now() + 1)
+        api.served.requests.cluster.apply(manifests)
+        Worker(api.served.requests.cluster).advance(api.clock, api.clock.now() + 1)
     urls = [f"{GANGER_V1}/log", f"{GANGER_V1}/diff?from=1", f"{GANGER_V1}/diff?from=9"]
     assert all("pvc-zzdata" in api.client.get(url, headers=ADMIN).text for url in urls)
     for url in (*urls, f"{OURS}/pods/acme-pod/why?level=3", "/ui/find?object=pvc-", "/ui/nodes/acme-node"):
@@ -217,12 +217,12 @@ def test_other_tenants_volume_name_stays_hidden_from_creation_to_deletion(api: A
         [volumes.storage("VolumeAttachment", "zzattached", spec=attached)],
         [volumes.claim("x", "local"), volumes.user("p", "x")],
     ):
-        api.served.cluster.apply(manifests)
+        api.served.requests.cluster.apply(manifests)
         api.settle()
     past = api.served.cluster.position
     assert "other namespaces have claimed 1 volume" in str(api.get(f"{OURS}/pods/p/why", **READER))
     for kind, key in (("pod", f"{THEIRS}/zzuser"), ("pvc", f"{THEIRS}/zzdata"), ("pv", "zzdisk")):
-        api.served.cluster.delete([(kind_named(kind), key)], grace=0)
+        api.served.requests.cluster.delete([(kind_named(kind), key)], grace=0)
         api.settle()
     for url in (
         f"{GANGER_V1}/log",
@@ -243,7 +243,7 @@ def test_why_hides_which_pod_of_another_tenant_uses_a_device(api: Api) -> None:
         gpu_user("zzholder", "zzclaim", namespace=THEIRS),
     )
     for manifests in ([*GPU_NODE, *theirs], [claim("x"), gpu_user("p", "x")]):
-        api.served.cluster.apply(manifests)
+        api.served.requests.cluster.apply(manifests)
         api.settle()
     for url in (f"{OURS}/pods/p/why?level=3", "/ui/namespaces/default/pods/p"):
         assert "zzholder uses 2 devices" in api.client.get(url, headers=ADMIN).text
@@ -261,8 +261,8 @@ def test_preempted_event_hides_the_uid_of_another_tenants_preemptor(
         if is_gang
         else [pod("p", cpu="8", **high)]
     )
-    api.served.cluster.apply([node("n1"), priority_class("high", 9), pod("a", cpu="8", node="n1")])
-    api.served.cluster.apply([volumes.with_metadata(first, uid="llama"), *members])
+    api.served.requests.cluster.apply([node("n1"), priority_class("high", 9), pod("a", cpu="8", node="n1")])
+    api.served.requests.cluster.apply([volumes.with_metadata(first, uid="llama"), *members])
     api.settle()
     events = api.get(f"{CORE}/namespaces/default/events", **READER)
     assert f"Preempted by {first['kind'].lower()} {shown} on node" in str(events)
@@ -271,7 +271,7 @@ def test_preempted_event_hides_the_uid_of_another_tenants_preemptor(
 @pytest.mark.slow
 def test_notes_on_unread_cluster_parts_leak_no_name_to_a_tenant(api: Api) -> None:
     lacks = (f"pods were read in namespace {THEIRS} only", "webhook zzhook.zzteam.svc is down")
-    api.served.cluster.append_observed(
+    api.served.requests.cluster.append_observed(
         [ClusterObserved(source="api", lacks=lacks, scope=ReadScope(namespaces=(THEIRS,)))]
     )
     assert "log" in _filtered_routes(api, 1)
@@ -282,7 +282,7 @@ def test_why_shows_a_tenant_the_count_but_not_names_of_volume_attachments(api: A
     left = [volumes.with_metadata(volumes.attachment(name, "n1"), name=f"zz{name}") for name in "ab"]
     disks = [each for name in "abx" for each in volumes.disk(name)]
     for manifests in ([volumes.host("n1"), volumes.limit("n1", 2), *disks, *left], [volumes.user("p", "x")]):
-        api.served.cluster.apply(manifests)
+        api.served.requests.cluster.apply(manifests)
         api.settle()
     for url in (f"{OURS}/pods/p/why?level=3", "/ui/namespaces/default/pods/p"):
         assert "VolumeAttachments: zza, zzb" in api.client.get(url, headers=ADMIN).text
@@ -297,7 +297,7 @@ def test_other_tenants_custom_resource_names_and_topology_keys_are_hidden(api: A
     theirs = [pod("zzruns", namespace=THEIRS, node="n1", affinity=repels), pod("zzwaits", namespace=THEIRS)]
     for each in theirs:
         each["spec"]["containers"][0]["resources"] = {"limits": {"zzcorp.example/zzgpu": "1"}}
-    api.served.cluster.apply([node("n1"), *theirs, pod("a")])
+    api.served.requests.cluster.apply([node("n1"), *theirs, pod("a")])
     api.settle()
     assert "why" in _filtered_routes(api, api.served.cluster.position)
     assert "/ui" in _filtered_pages(api, api.served.cluster.position)
@@ -383,8 +383,8 @@ def test_jobs_ahead_from_other_namespaces_are_shown_without_names(api: Api) -> N
     theirs = {"namespace": THEIRS, "gpu": 8, "restartPolicy": "Never"}
     first = [node("n1", gpu=8), pod("zzholder", node="n1", **theirs), pod("zzahead", **theirs)]
     for objects in (first, [pod("mine", gpu=8)]):
-        api.served.cluster.apply(objects)
-        Worker(api.served.cluster).advance(api.clock, api.clock.now() + 20 * SECOND)
+        api.served.requests.cluster.apply(objects)
+        Worker(api.served.requests.cluster).advance(api.clock, api.clock.now() + 20 * SECOND)
     path, secrets = "/namespaces/default/pods/mine", secrets_of(api)
     whole, shown = (api.get(f"{GANGER_V1}{path}/why", **user)["wouldHelp"][0] for user in (ADMIN, READER))
     assert (whole["subjects"], whole["rivals"]) == ([f"Pod/{THEIRS}/zzholder"], [f"Pod/{THEIRS}/zzahead"])
@@ -403,7 +403,7 @@ def test_jobs_ahead_from_other_namespaces_are_shown_without_names(api: Api) -> N
 
 def test_tenants_own_manifests_are_not_redacted(api: Api) -> None:
     simulate(api)
-    api.served.cluster.apply([pod("a", annotations={"peer": f"{THEIRS}/zzholder"})])
+    api.served.requests.cluster.apply([pod("a", annotations={"peer": f"{THEIRS}/zzholder"})])
     assert api.get(PODS, **READER) == api.get(PODS, **ADMIN)
 
 
@@ -446,7 +446,7 @@ def test_a_tenant_gets_no_hint_at_other_namespaces_whatever_its_wording(
     monkeypatch.setattr("ganger.history.lookup.find.found_in_namespaces_text", reworded)
     theirs = [group("twin", 1, namespace=THEIRS), pod("twin", group="twin", namespace=THEIRS)]
     theirs[1]["metadata"]["labels"] = {"batch.kubernetes.io/job-name": "twin"}
-    api.served.cluster.apply(theirs)
+    api.served.requests.cluster.apply(theirs)
     kinds = ("pods", "podgroups", "jobs")
     paths = (f"{OURS}/{{}}/twin/", "/ui/namespaces/default/{}/twin/")
     routes = ("", "why", "history", "rejections", "map", "whatif?change=delete")
@@ -614,7 +614,9 @@ def test_names_chosen_by_another_tenant_do_not_alter_why_responses(api: Api) -> 
     past = simulate(api)[-1]
     urls = [f"{OURS}/{each}/why?level=3&at={past}" for each in ("pods/web", "pods/urgent", "podgroups/train")]
     before = [api.get(url, **READER) for url in urls]
-    api.served.cluster.apply([_owned(pod("zzall", namespace=THEIRS), set(WORD.findall(str(before))))])
+    api.served.requests.cluster.apply(
+        [_owned(pod("zzall", namespace=THEIRS), set(WORD.findall(str(before))))]
+    )
     assert [api.get(url, **READER) for url in urls] == before
 
 
@@ -659,8 +661,10 @@ def test_hidden_objects_do_not_count_against_the_search_result_limit(
     api: Api, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("ganger.history.lookup.search.MAX_SEARCH_CANDIDATES", 2)
-    api.served.cluster.apply([pod("etl-nightly"), *(pod(f"etl-{each}", namespace=THEIRS) for each in "abc")])
-    api.served.cluster.delete([(kind_named("pod"), "default/etl-nightly")], grace=0)
+    api.served.requests.cluster.apply(
+        [pod("etl-nightly"), *(pod(f"etl-{each}", namespace=THEIRS) for each in "abc")]
+    )
+    api.served.requests.cluster.delete([(kind_named("pod"), "default/etl-nightly")], grace=0)
     assert api.client.get("/ui/find?object=etl", headers=READER).url.path.endswith("/etl-nightly")
 
 
@@ -679,7 +683,7 @@ def _filtered_reply(api: Api, reply: Response, url: str = "/new") -> httpx2.Resp
         await TenantFilter(reply)({**scope, "app": api.app, ACCESS_KEY: access}, receive, send)
 
     theirs = [pod(name, namespace=THEIRS) for name in ("llama", "twin-0")]
-    api.served.cluster.apply([*theirs, pod("twin-0"), pod("a", namespace="batch")])
+    api.served.requests.cluster.apply([*theirs, pod("twin-0"), pod("a", namespace="batch")])
     return TestClient(app).get(url)
 
 

@@ -35,7 +35,7 @@ def simulate(api: Api) -> list[int]:
     """Let both tenants get in each other's way. Returns the positions after the steps."""
     positions = []
     for _ in _steps(api):
-        Worker(api.served.cluster).advance(api.clock, api.clock.now() + 20 * SECOND)
+        Worker(api.served.requests.cluster).advance(api.clock, api.clock.now() + 20 * SECOND)
         positions.append(api.served.cluster.position)
     return positions
 
@@ -51,7 +51,7 @@ def observe(api: Api, folder: Path, system: str) -> None:
     file = folder / "observed.json"
     file.write_text("\n".join(lines))
     with open_file_source(file, file.name, ReadTally()) as source:
-        assert write_sources_to_log(api.served.cluster, api.clock, [source]) == []
+        assert write_sources_to_log(api.served.requests.cluster, api.clock, [source]) == []
 
 
 def _steps(api: Api) -> Iterator[object]:

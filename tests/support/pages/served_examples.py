@@ -16,7 +16,7 @@ SAVED = sorted(each.stem for each in CLUSTERS.glob("*.json"))
 def serve_saved(api: Api, file: Path) -> None:
     """Make a saved cluster the default cluster."""
     with open_file_source(file, file.name, ReadTally()) as source:
-        write_sources_to_log(api.served.cluster, api.clock, [source])
+        write_sources_to_log(api.served.requests.cluster, api.clock, [source])
 
 
 def serve_incident(api: Api, name: str) -> str:

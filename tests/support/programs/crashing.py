@@ -16,6 +16,7 @@ from sqlalchemy import Engine, Pool, event
 
 from ganger.domain.events.envelope import Draft
 from ganger.store.append import EventBatch
+from ganger.store.appending_log import AppendingLog
 from ganger.store.databases import sqlite
 from ganger.store.engine import open_store
 from ganger.store.leases import acquire
@@ -100,7 +101,7 @@ def counted(write_row: Callable[..., None], count: Callable[[], None]) -> Callab
 def run(location: str, stream: str, scenario: str, step: int) -> None:
     """One task, in a process of its own."""
     store = open_store(location, create=False, durable=False)
-    log = EventLog(store, stream)
+    log = AppendingLog(store, stream)
     if scenario != "first":
         prepare(log)
     kill_at(step)

@@ -19,7 +19,9 @@ def analysis_of(log: MemoryLog, subject: str) -> Explanation:
     """Return the scheduler's view of `subject`, such as `Pod/default/a`, on the log's own State."""
     kind, _, key = subject.partition("/")
     in_memory = Branch(UnwrittenLog(lambda: pytest.fail("a store was opened"), "test"), 0)
-    in_memory.append_all(list(log.encode_batches()))
+    with in_memory.transaction() as transaction:
+        for batch in log.encode_batches():
+            transaction.append(batch)
     cluster = Cluster(in_memory, None, clock=VirtualClock(log.now), is_lazy=True)
     past = PastCluster(cluster, log.state, log.now)
     analysis = past.analyze_object(kind_named(kind), record_of(log.state, kind, key))

@@ -61,7 +61,7 @@ class Api:
 
     def settle(self) -> None:
         """Let the worker do all that time would bring."""
-        Worker(self.served.cluster).settle(self.clock)
+        Worker(self.served.requests.cluster).settle(self.clock)
 
 
 def application(clusters: Clusters, name: str = "") -> FastAPI:

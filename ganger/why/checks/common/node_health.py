@@ -19,7 +19,7 @@ from ganger.interpreting.workloads.read_kinds.pod_status import stored_trouble_s
 from ganger.interpreting.workloads.reporters import kubelet
 from ganger.why.case.case import Case
 from ganger.why.checks.common.pod_faults import untested_remedy
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 
 _PROVIDER_NAME: Final = re.compile(r"driver|plugin|toolkit")
 
@@ -41,7 +41,7 @@ def is_node_lost(case: Case, node: str) -> bool:
 
 
 @once_per_state
-def _deleted_nodes_with_pods(state: State, cluster: Cluster) -> set[str]:
+def _deleted_nodes_with_pods(state: State, cluster: ClusterView) -> set[str]:
     return deleted_nodes_with_pods(cluster, state)
 
 
