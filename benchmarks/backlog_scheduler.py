@@ -44,6 +44,7 @@ from ganger.domain.kube.messages import HELD_ROOM_MESSAGE
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.report.cache_fold import report_cache_of
 from ganger.report.caches import MAX_LAG_EVENTS
+from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 from ganger.testing.manifests import Manifest, node, pod
@@ -307,7 +308,10 @@ def _new_pod_while_caches_are_built() -> Row:
         control_plane(Path(folder)) as cluster,
         closing(open_store(f"{folder}/record.db", create=True, durable=False)) as store,
     ):
-        log, record = EventLog(store, "default"), JobRecord(UNCACHED_EVENTS, end=int(time.time()) * SECOND)
+        log, record = (
+            AppendingLog(store, "default"),
+            JobRecord(UNCACHED_EVENTS, end=int(time.time()) * SECOND),
+        )
         record.begin(log, cluster.client.get("/api/v1/namespaces/kube-system").json()["metadata"]["uid"])
         record.write(log, range(record.jobs))
         uncached = log.head().position

@@ -20,6 +20,7 @@ from eventsourcing.sqlite import SQLiteApplicationRecorder, SQLiteDatastore
 from benchmarks.harness import AS_FAST, Row, median_ratio, sized
 from benchmarks.sample_logs import filled, folded, sample_log
 from ganger.domain.events.envelope import decode_line
+from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 
@@ -32,7 +33,7 @@ def measure() -> list[Row]:
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder) / "log.db"
         store = open_store(str(path), create=True, durable=False)
-        log = filled(EventLog(store, "bench"), sample_log(EVENTS))
+        log = filled(AppendingLog(store, "bench"), sample_log(EVENTS))
         ours = partial(folded, log)
 
         def raw_select() -> int:

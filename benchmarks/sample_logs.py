@@ -31,6 +31,7 @@ from ganger.domain.reducer import fold
 from ganger.domain.scheduler_version import SCHEDULER
 from ganger.domain.state.state import State
 from ganger.store.append import EventBatch
+from ganger.store.appending_log import AppendingLog
 from ganger.store.log import EventLog
 
 GANG = 4
@@ -114,7 +115,7 @@ def _verdicts(gang: int, nodes: int, at: int) -> Iterator[VerdictObserved]:
     yield verdict(condition="PodGroupInitiallyScheduled", subject=f"PodGroup/default/{name}", uid=_uid(name))
 
 
-def filled(log: EventLog, drafts: Iterator[Draft]) -> EventLog:
+def filled(log: AppendingLog, drafts: Iterator[Draft]) -> AppendingLog:
     """`log`, with `drafts` appended in large batches."""
     while batch := list(islice(drafts, 10_000)):
         log.append(batch, at=0)

@@ -85,22 +85,12 @@ def _planned(stream: StreamRow, batches: int) -> list[RowsToWrite]:
     plans: list[RowsToWrite] = []
     known: dict[str, int] = {}
     for drafts in _batches(batches):
-        unwritten = PendingAppends("s", stream, known, _EmptyHistory())
+        unwritten = PendingAppends("s", stream, known, lambda _key: None)
         unwritten.append(EventBatch(drafts=drafts, at=1))
         plans.append(unwritten.to_rows())
         known.update(unwritten.new_ids)
         stream = unwritten.head
     return plans
-
-
-class _EmptyHistory:
-    """An empty stream."""
-
-    def find_idempotency_key(self, key: str) -> None:
-        raise NotImplementedError
-
-    def events_after(self, after: int) -> list[Any]:
-        raise NotImplementedError
 
 
 def _raw_insert(raw: sqlite3.Connection, rows: RowsToWrite) -> None:
@@ -215,7 +205,7 @@ def _copy(url: str) -> Row:
 
 
 def _single(url: str) -> Row:
-    """One event in one round trip."""
+    """One event in each transaction."""
     store = _postgres_store(url, "p5")
     log = AppendingLog(store, "s")
     peer = _postgres_peer(url, "p5_peer")
@@ -234,7 +224,7 @@ def _single(url: str) -> Row:
     ratio = median_ratio(ours, reference, RUNS)
     store.close()
     peer.close()
-    return Row("P5", "PostgreSQL, one event, one round trip", "eventsourcing insert_events", ratio, AS_FAST)
+    return Row("P5", "PostgreSQL, appends of one event", "eventsourcing insert_events", ratio, AS_FAST)
 
 
 def _batches(count: int) -> Iterator[list[Draft]]:

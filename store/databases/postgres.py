@@ -57,9 +57,9 @@ AND (application_name = '{APPLICATION_NAME}' AND query ~ 'stream_id' OR pid IN (
 """Ends the paused sessions of ganger that have locked a table of this store, and block another session.
 
 `idle_in_transaction_session_timeout` ends a transaction whose process was paused between two statements.
-No timeout of the server ends one that was paused while it sent or received rows (COPY). Older releases, and
-single statements behind a pooler, have no `SESSION_MARK`, and are known by name and statement. The name alone
-proves nothing: PgBouncer leaves it in a session for the next client that gives no name."""
+No timeout of the server ends one that was paused while it sent or received rows (COPY). Older releases have
+no `SESSION_MARK`, and are known by name and statement. The name alone proves nothing: PgBouncer leaves it in
+a session for the next client that gives no name."""
 
 log = logging.getLogger("ganger.store")
 

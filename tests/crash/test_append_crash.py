@@ -8,8 +8,8 @@ from collections.abc import Iterator
 import pytest
 
 from ganger.domain.events.envelope import decode_line
+from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import open_store
-from ganger.store.log import EventLog
 from ganger.store.verify import verify_log
 from support.commands.forking import Forked
 from support.paths import PROGRAMS
@@ -59,7 +59,7 @@ def crasher(location: str) -> Iterator[Crasher]:
 @pytest.mark.slow(ci_one_in=5)
 @pytest.mark.parametrize(
     ("scenario", "fewest_steps"),
-    [("first", 10), ("small", 10), ("bulk", 12), ("group", 4), ("unlocked", 4), ("commit", 20)],
+    [("first", 10), ("small", 10), ("bulk", 12), ("group", 4), ("keyless", 4), ("commit", 20)],
 )
 def test_append_killed_at_any_step_is_atomic_and_safe_to_retry(
     crasher: Crasher, scenario: str, fewest_steps: int
@@ -76,12 +76,12 @@ def test_append_killed_at_any_step_is_atomic_and_safe_to_retry(
 def assert_atomic_and_retry(location: str, stream: str, scenario: str, *, whole: bool = False) -> None:
     """Assert that the reopened store has all of the batch or none; then retry as a client would."""
     store = open_store(location, create=False, durable=False)
-    log = EventLog(store, stream)
+    log = AppendingLog(store, stream)
     before = 0 if scenario == "first" else BEFORE
     size = len(batch_of(scenario))
     head = verify_log(log, deep=True).position
     assert head in ((before + size,) if whole else (before, before + size))
-    if scenario in ("group", "unlocked"):  # no key: only the caller can know
+    if scenario in ("group", "keyless"):  # no key: only the caller can know
         store.close()
         return
     for _ in range(2):
@@ -109,7 +109,7 @@ def test_sigkill_loses_no_acknowledged_event_and_leaves_no_half_batch(
     nominated = int(last[-1]) if last else acknowledged * (acknowledged + 1) // 2
 
     store = open_store(location, create=False, durable=False)
-    log = EventLog(store, "default")
+    log = AppendingLog(store, "default")
     assert verify_log(log, deep=True).position >= nominated
     batches: dict[int, int] = {}
     for event in log.read():

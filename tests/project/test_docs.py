@@ -17,7 +17,7 @@ from ganger.domain.nodes.plugins.registry import FILTER_NAMES, SCORES
 from ganger.interpreting.admission.admit import IGNORED_IN_POD_SPEC
 from ganger.interpreting.admission.api_types.structs import fields_of
 from ganger.interpreting.admission.rules_by_kind import RULES
-from ganger.store.databases.postgres import AUTOCOMMIT_POOL_SIZE, LIBPQ_DEFAULTS, POOL_SIZE, SESSION_SETTINGS
+from ganger.store.databases.postgres import LIBPQ_DEFAULTS, POOL_SIZE, SESSION_SETTINGS
 from support.api_servers.recorder_resources import RESOURCES
 from support.paths import REPO
 from support.soak.__main__ import SCENARIOS
@@ -119,7 +119,7 @@ def test_documented_postgresql_connection_settings_match_the_code() -> None:
     name = LIBPQ_DEFAULTS["fallback_application_name"]
     assert rows | {"fallback_application_name": name} == LIBPQ_DEFAULTS | SESSION_SETTINGS
     assert f"`application_name` `{name}`" in text
-    assert f"at most {POOL_SIZE + AUTOCOMMIT_POOL_SIZE + 1} connections" in text
+    assert f"at most {POOL_SIZE + 1} connections" in text
 
 
 def _compatibility_sections() -> dict[str, str]:

@@ -10,19 +10,17 @@ from ganger.domain.events.envelope import decode_line
 from ganger.domain.events.hash_chain import GENESIS, chained_hash
 from ganger.store.append import EventBatch
 from ganger.store.appending_log import AppendingLog
-from ganger.store.chain import StoredEvent
-from ganger.store.errors import CommitConflict, IdempotencyMismatch, StaleEpoch
+from ganger.store.errors import IdempotencyMismatch, StaleEpoch
 from ganger.store.leases import acquire
-from ganger.store.log import EventLog
 from ganger.store.verify import verify_log
 from support.stores.drafts import draft, drafts
 
-NewLog = Callable[[], EventLog]
+NewLog = Callable[[], AppendingLog]
 BULK = 300  # more than PostgreSQL writes in one statement
 
 
 @pytest.mark.parametrize("size", [1, 3, BULK])
-def test_a_batch_gets_the_next_positions(log: EventLog, size: int) -> None:
+def test_a_batch_gets_the_next_positions(log: AppendingLog, size: int) -> None:
     log.append(drafts(2), at=1)
     appended = log.append(drafts(size), at=7)
 
@@ -36,7 +34,7 @@ def test_a_batch_gets_the_next_positions(log: EventLog, size: int) -> None:
     verify_log(log, deep=True)
 
 
-def test_hash_chain_starts_at_genesis_and_continues_across_batches(log: EventLog) -> None:
+def test_hash_chain_starts_at_genesis_and_continues_across_batches(log: AppendingLog) -> None:
     log.append([draft()], at=1)
     log.append([draft()], at=1)
     one, two = log.read()
@@ -44,7 +42,9 @@ def test_hash_chain_starts_at_genesis_and_continues_across_batches(log: EventLog
     assert two.hash == chained_hash(one.hash, two.line)
 
 
-def test_streams_of_one_store_have_independent_positions_and_times(log: EventLog, new_log: NewLog) -> None:
+def test_streams_of_one_store_have_independent_positions_and_times(
+    log: AppendingLog, new_log: NewLog
+) -> None:
     other = new_log()
     log.append(drafts(3), at=5)
     assert other.append(drafts(2), at=1).last == 2
@@ -53,14 +53,14 @@ def test_streams_of_one_store_have_independent_positions_and_times(log: EventLog
     assert [verify_log(each, deep=True).position for each in (log, other)] == [3, 2]
 
 
-def test_earlier_timestamp_is_clamped_to_that_of_the_previous_event(log: EventLog) -> None:
+def test_earlier_timestamp_is_clamped_to_that_of_the_previous_event(log: AppendingLog) -> None:
     log.append([draft()], at=10)
     log.append([draft()], at=4)
     log.append([draft()], at=11)
     assert [event.at for event in log.read()] == [10, 10, 11]
 
 
-def test_an_empty_batch_appends_nothing(log: EventLog) -> None:
+def test_an_empty_batch_appends_nothing(log: AppendingLog) -> None:
     assert log.append([], at=1)[:2] == (1, 0)
     before = log.append([draft()], at=1)
     assert log.append([], at=9, idempotency_key="k") == (2, 1, before.head_hash, False)
@@ -70,7 +70,7 @@ def test_an_empty_batch_appends_nothing(log: EventLog) -> None:
 @pytest.mark.parametrize("size", [0, 1, BULK])
 @pytest.mark.parametrize("expected", [0, 1, 3])
 def test_wrong_expected_position_raises_conflict_and_appends_nothing(
-    log: EventLog, expected: int, size: int
+    log: AppendingLog, expected: int, size: int
 ) -> None:
     log.append(drafts(2), at=1)
     with pytest.raises(PositionConflict) as caught:
@@ -80,8 +80,8 @@ def test_wrong_expected_position_raises_conflict_and_appends_nothing(
     assert log.append(drafts(size), at=1, expected=2).last == 2 + size
 
 
-def test_append_notices_events_appended_by_another_event_log_instance(log: EventLog) -> None:
-    """Each object guesses the head from its own last append."""
+def test_append_notices_events_appended_by_another_event_log_instance(log: AppendingLog) -> None:
+    """Each object has its own cache of the ids of subjects."""
     other = AppendingLog(log.store, log.stream)
     log.append([draft("a")], at=1)
     other.append([draft("b"), draft("c")], at=2)
@@ -93,7 +93,7 @@ def test_append_notices_events_appended_by_another_event_log_instance(log: Event
     verify_log(log, deep=True)
 
 
-def test_repeated_idempotency_key_returns_first_result_without_appending(log: EventLog) -> None:
+def test_repeated_idempotency_key_returns_first_result_without_appending(log: AppendingLog) -> None:
     first = log.append(drafts(2), at=1, idempotency_key="k")
     log.append([draft("later")], at=2)
     again = log.append(drafts(2), at=3, expected=0, epoch=77, idempotency_key="k")
@@ -101,12 +101,12 @@ def test_repeated_idempotency_key_returns_first_result_without_appending(log: Ev
     assert log.head().position == 3
 
 
-def test_idempotency_keys_are_scoped_to_their_stream(log: EventLog, new_log: NewLog) -> None:
+def test_idempotency_keys_are_scoped_to_their_stream(log: AppendingLog, new_log: NewLog) -> None:
     log.append([draft("a")], at=1, idempotency_key="k")
     assert not new_log().append([draft("b")], at=1, idempotency_key="k").replayed
 
 
-def test_idempotency_key_reused_for_different_events_is_rejected(log: EventLog) -> None:
+def test_idempotency_key_reused_for_different_events_is_rejected(log: AppendingLog) -> None:
     log.append(drafts(2), at=1, idempotency_key="k")
     for others in (drafts(1), drafts(3), [draft("p0"), draft("p1", cause=1)], []):
         with pytest.raises(IdempotencyMismatch):
@@ -114,13 +114,13 @@ def test_idempotency_key_reused_for_different_events_is_rejected(log: EventLog) 
     assert log.head().position == 2
 
 
-def test_rejected_append_does_not_consume_its_idempotency_key(log: EventLog) -> None:
+def test_rejected_append_does_not_consume_its_idempotency_key(log: AppendingLog) -> None:
     with pytest.raises(PositionConflict):
         log.append([draft()], at=1, expected=5, idempotency_key="k")
     assert not log.append([draft()], at=1, idempotency_key="k").replayed
 
 
-def test_append_with_stale_lease_epoch_is_rejected(log: EventLog) -> None:
+def test_append_with_stale_lease_epoch_is_rejected(log: AppendingLog) -> None:
     old = acquire(log.store, log.stream, "one")
     log.append([draft()], at=1, epoch=old.epoch)
     new = acquire(log.store, log.stream, "two", abandoned=old.epoch)
@@ -132,103 +132,90 @@ def test_append_with_stale_lease_epoch_is_rejected(log: EventLog) -> None:
 
 
 @pytest.mark.parametrize("size", [1, BULK])
-def test_guard_gets_events_after_snapshot_position_and_can_veto_append(log: EventLog, size: int) -> None:
-    seen: list[list[int]] = []
-
-    def guard(tail: object) -> bool:
-        assert isinstance(tail, list)
-        assert all(isinstance(event, StoredEvent) for event in tail)
-        seen.append([event.position for event in tail])
-        return len(tail) < 3
+def test_an_error_in_a_transaction_cancels_its_batches(log: AppendingLog, size: int) -> None:
+    def append_then_fail() -> None:
+        with log.transaction() as pending:
+            pending.append(EventBatch(drafts=drafts(size, "new"), at=2, idempotency_key="k"))
+            raise InterruptedError
 
     log.append(drafts(3), at=1)
-    log.append(drafts(size), at=1, guard=guard, snapshot_position=3)
-    assert seen == []  # nothing came after it
-    assert log.append([draft()], at=1, guard=guard, snapshot_position=size + 1).first == size + 4
     head = log.head()
-    with pytest.raises(CommitConflict) as caught:
-        log.append(drafts(size), at=1, guard=guard, snapshot_position=size + 1)
-    assert (caught.value.snapshot_position, caught.value.head) == (size + 1, size + 4)
-    assert seen[0] == [size + 2, size + 3]
-    assert seen[-1] == [size + 2, size + 3, size + 4]
+    with pytest.raises(InterruptedError):
+        append_then_fail()
     assert log.head() == head
+    assert log.append(drafts(size, "new"), at=2, idempotency_key="k")[:2] == (4, 3 + size)
+    verify_log(log, deep=True)
 
 
-def test_guard_can_veto_append_after_another_instance_appended(log: EventLog) -> None:
+def test_a_transaction_reads_what_another_instance_appended(log: AppendingLog) -> None:
     log.append([draft("a")], at=1)
-    AppendingLog(log.store, log.stream).append([draft("b")], at=1)
-    with pytest.raises(CommitConflict):
-        log.append([draft("c")], at=1, guard=lambda tail: False, snapshot_position=1)
-    assert log.head().position == 2
-
-
-def test_guard_without_snapshot_position_raises_value_error(log: EventLog) -> None:
-    with pytest.raises(ValueError, match="must be given together"):
-        log.append([draft()], at=1, guard=lambda tail: True)
+    AppendingLog(log.store, log.stream).append([draft("b"), draft("c")], at=1)
+    with log.transaction() as pending:
+        assert pending.head.position == 3
+        assert [event.position for event in log.read(1)] == [2, 3]
 
 
 @pytest.mark.parametrize("subjects", [("b", "a"), ("a", "a")])
-def test_unsorted_or_duplicate_subjects_raise_value_error(log: EventLog, subjects: tuple[str, ...]) -> None:
+def test_unsorted_or_duplicate_subjects_raise_value_error(
+    log: AppendingLog, subjects: tuple[str, ...]
+) -> None:
     wrong = msgspec.structs.replace(draft(), subjects=subjects)
     with pytest.raises(ValueError, match="sorted"):
         log.append([wrong], at=1)
 
 
 @pytest.mark.parametrize("warm", [False, True], ids=["first append", "later append"])
-def test_append_all_accepts_or_rejects_each_batch_independently(log: EventLog, warm: bool) -> None:
+def test_a_refused_batch_leaves_the_others_of_its_transaction_intact(log: AppendingLog, warm: bool) -> None:
     start = log.append(drafts(2), at=1).last if warm else 0
-    outcomes = log.append_all(
-        [
-            EventBatch(drafts=drafts(2), at=5),
-            EventBatch(drafts=drafts(1), at=5, expected=99),
-            EventBatch(drafts=[draft("x")], at=3, idempotency_key="k"),
-            EventBatch(drafts=[draft("y")], at=5, idempotency_key="k"),
-            EventBatch(drafts=[draft("x")], at=5, idempotency_key="k"),
-            EventBatch(drafts=drafts(1), at=5, epoch=1),
-            EventBatch(drafts=drafts(1), at=5, guard=lambda tail: len(tail) != 3, snapshot_position=start),
-            EventBatch(drafts=drafts(2), at=6, expected=start + 3),
-        ]
-    )
-    placed = [outcome[:2] if isinstance(outcome, tuple) else type(outcome) for outcome in outcomes]
-    assert placed == [
-        (start + 1, start + 2),
-        PositionConflict,
-        (start + 3, start + 3),
-        IdempotencyMismatch,
-        (start + 3, start + 3),
-        StaleEpoch,
-        CommitConflict,
-        (start + 4, start + 5),
-    ]
-    assert outcomes[4].replayed  # type: ignore[union-attr]
+    with log.transaction() as pending:
+        assert pending.append(EventBatch(drafts=drafts(2), at=5))[:2] == (start + 1, start + 2)
+        with pytest.raises(PositionConflict):
+            pending.append(EventBatch(drafts=drafts(1), at=5, expected=99))
+        keyed = pending.append(EventBatch(drafts=[draft("x")], at=3, idempotency_key="k"))
+        assert (keyed.first, keyed.last, keyed.replayed) == (start + 3, start + 3, False)
+        with pytest.raises(IdempotencyMismatch):
+            pending.append(EventBatch(drafts=[draft("y")], at=5, idempotency_key="k"))
+        again = pending.append(EventBatch(drafts=[draft("x")], at=5, idempotency_key="k"))
+        assert again == keyed._replace(replayed=True)
+        with pytest.raises(StaleEpoch):
+            pending.append(EventBatch(drafts=drafts(1), at=5, epoch=1))
+        last = pending.append(EventBatch(drafts=drafts(2), at=6, expected=start + 3))
+        assert last[:2] == (start + 4, start + 5)
     assert [decode_line(e.line).batch - start for e in log.read(start)] == [1, 1, 3, 4, 4]
     assert [e.at for e in log.read(start)] == [5, 5, 5, 6, 6]
     verify_log(log, deep=True)
 
 
-def test_append_all_of_only_rejected_and_empty_batches_appends_nothing(log: EventLog) -> None:
+def test_a_transaction_of_only_refused_and_empty_batches_appends_nothing(log: AppendingLog) -> None:
     log.append([draft()], at=1)
-    outcomes = log.append_all([EventBatch(drafts=[draft()], at=1, expected=7), EventBatch(drafts=[], at=1)])
-    assert isinstance(outcomes[0], PositionConflict)
-    assert outcomes[1][:2] == (2, 1)  # type: ignore[index]
+    with log.transaction() as pending:
+        with pytest.raises(PositionConflict):
+            pending.append(EventBatch(drafts=[draft()], at=1, expected=7))
+        assert pending.append(EventBatch(drafts=[], at=1))[:2] == (2, 1)
     assert log.head().position == 1
 
 
+def test_append_all_appends_nothing_if_a_later_batch_is_refused(log: AppendingLog) -> None:
+    with pytest.raises(StaleEpoch):
+        log.append_all([EventBatch(drafts=drafts(2), at=1), EventBatch(drafts=drafts(1), at=1, epoch=1)])
+    assert log.head().position == 0
+
+
 @pytest.mark.parametrize("moved", [1, 2], ids=["by as much as the first batch", "by more"])
-def test_append_all_with_expected_position_is_all_or_nothing(log: EventLog, moved: int) -> None:
+def test_append_all_with_expected_position_is_all_or_nothing(log: AppendingLog, moved: int) -> None:
     log.append([draft()], at=1)
     AppendingLog(log.store, log.stream).append(drafts(moved), at=1)  # as another process would
-    batches = [EventBatch(drafts=[draft()], at=1), EventBatch(drafts=[draft()], at=1)]
+    second = EventBatch(drafts=[draft()], at=1)
     with pytest.raises(PositionConflict):
-        log.append_all(batches, expected=1)
+        log.append_all([EventBatch(drafts=[draft()], at=1, expected=1), second])
     assert log.head().position == 1 + moved
-    outcomes = log.append_all(batches, expected=1 + moved)
-    assert [outcome[:2] for outcome in outcomes] == [(2 + moved, 2 + moved), (3 + moved, 3 + moved)]  # type: ignore[index]
+    outcomes = log.append_all([EventBatch(drafts=[draft()], at=1, expected=1 + moved), second])
+    assert [outcome[:2] for outcome in outcomes] == [(2 + moved, 2 + moved), (3 + moved, 3 + moved)]
     verify_log(log, deep=True)
 
 
 def test_history_stays_complete_after_object_id_cache_eviction(
-    log: EventLog, monkeypatch: pytest.MonkeyPatch
+    log: AppendingLog, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("ganger.store.appending_log.MAX_CACHED_IDS", 3)
     for _ in range(3):

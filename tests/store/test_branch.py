@@ -8,17 +8,24 @@ from hypothesis import strategies as st
 
 from ganger.domain.errors import PositionConflict
 from ganger.domain.events.envelope import Draft
-from ganger.store.append import EventBatch
+from ganger.store.append import Appended, EventBatch
+from ganger.store.appending_log import AppendingLog
 from ganger.store.branch import Branch, BranchSnapshots
-from ganger.store.errors import CommitConflict, StoreError
-from ganger.store.log import EventLog
+from ganger.store.errors import StoreError
 from ganger.store.snapshots import Snapshots
 from support.stores.drafts import SUBJECTS, TYPES, any_drafts, draft, drafts
 
 
-def _append(log: EventLog, events: Sequence[Draft], start: int) -> None:
+def _append(log: AppendingLog | Branch, events: Sequence[Draft], start: int) -> None:
     """Append each by itself, ten microseconds after the one before."""
-    log.append_all([EventBatch(drafts=[each], at=10 * at) for at, each in enumerate(events, start)])
+    with log.transaction() as pending:
+        for at, each in enumerate(events, start):
+            pending.append(EventBatch(drafts=[each], at=10 * at))
+
+
+def _commit(branch: Branch, batch: EventBatch) -> Appended:
+    with branch.transaction() as pending:
+        return pending.append(batch)
 
 
 @pytest.mark.slow(one_in=2)
@@ -31,7 +38,7 @@ def _append(log: EventLog, events: Sequence[Draft], start: int) -> None:
     newest_first=st.booleans(),
 )
 def test_branch_reads_like_one_log_of_shared_then_own_events(
-    new_log: Callable[[], EventLog],
+    new_log: Callable[[], AppendingLog],
     common: list[Draft],
     own: list[Draft],
     after: int,
@@ -59,42 +66,49 @@ def test_branch_reads_like_one_log_of_shared_then_own_events(
         assert list(branch.events_of_type(kind, **chosen)) == list(whole.events_of_type(kind, **chosen))
 
 
-def test_appending_to_a_branch_leaves_the_parent_log_unchanged(log: EventLog) -> None:
+def test_appending_to_a_branch_leaves_the_parent_log_unchanged(log: AppendingLog) -> None:
     log.append(drafts(3), at=1)
     before = log.head()
 
     branch = Branch(log, 2)
-    branch.append([draft("x")], at=2)
+    _commit(branch, EventBatch(drafts=[draft("x")], at=2))
 
     assert log.head() == before
     assert [event.position for event in branch.read(2)] == [3]
     assert list(branch.read()) != list(log.read())
 
 
-def test_branch_append_enforces_expected_position_and_guard(log: EventLog) -> None:
+def test_a_transaction_of_a_branch_checks_the_position_and_is_all_or_nothing(log: AppendingLog) -> None:
+    def append_twice_at(position: int) -> None:
+        with branch.transaction() as pending:
+            assert [event.position for event in branch.read(1)] == [2, 3]
+            for name in "yz":
+                pending.append(EventBatch(drafts=[draft(name)], at=3, expected=position))
+
     log.append(drafts(2), at=1)
     branch = Branch(log, 2)
-    branch.append([draft("x")], at=2, expected=2)
+    _commit(branch, EventBatch(drafts=[draft("x")], at=2, expected=2))
 
     with pytest.raises(PositionConflict):
-        branch.append_all([], expected=2)
-    with pytest.raises(CommitConflict):
-        branch.append([draft("y")], at=3, guard=lambda tail: len(tail) == 1, snapshot_position=1)
-    assert branch.append([draft("y")], at=3, guard=lambda tail: len(tail) == 2, snapshot_position=1).last == 4
+        _commit(branch, EventBatch(drafts=[], at=3, expected=2))
+    with pytest.raises(PositionConflict):
+        append_twice_at(3)
+    assert _commit(branch, EventBatch(drafts=[draft("y")], at=3, expected=3)).last == 4
+    assert [event.position for event in branch.history("Pod/default/y")] == [4]
 
 
-def test_branch_does_not_inherit_idempotency_keys_of_its_parent(log: EventLog) -> None:
+def test_branch_does_not_inherit_idempotency_keys_of_its_parent(log: AppendingLog) -> None:
     log.append([draft("a")], at=1, idempotency_key="k")
 
-    assert Branch(log, 1).append([draft("b")], at=1, idempotency_key="k").first == 2
+    assert _commit(Branch(log, 1), EventBatch(drafts=[draft("b")], at=1, idempotency_key="k")).first == 2
 
 
-def test_branching_at_a_position_past_the_head_is_rejected(log: EventLog) -> None:
+def test_branching_at_a_position_past_the_head_is_rejected(log: AppendingLog) -> None:
     with pytest.raises(StoreError, match="has no position 1"):
         Branch(log, 1)
 
 
-def test_branch_loads_its_start_or_parent_snapshots_and_saves_none(log: EventLog) -> None:
+def test_branch_loads_its_start_or_parent_snapshots_and_saves_none(log: AppendingLog) -> None:
     log.append(drafts(3), at=1)
     kept = Snapshots(log.store, log.stream, format=1)
     kept.save(1, log.events_at_positions([1])[0].hash, b"old")

@@ -12,11 +12,16 @@ from psycopg.errors import LockNotAvailable
 from sqlalchemy import Connection, make_url
 
 from ganger.store import errors
+from ganger.store.append import EventBatch
 from ganger.store.appending_log import AppendingLog
-from ganger.store.databases.postgres import AUTOCOMMIT_POOL_SIZE, POOL_SIZE
+from ganger.store.databases.postgres import POOL_SIZE
 from ganger.store.engine import Store, open_store
-from ganger.store.log import PAGE, EventLog
+from ganger.store.log import PAGE
 from ganger.store.verify import verify_log
+from ganger.worker.batch import Batch
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.cluster import Cluster
+from support.objects.build import VIRTUAL_START_US, node
 from support.stores.cuttable_proxy import CuttableProxy
 from support.stores.drafts import draft, drafts
 from support.stores.postgres import Postgres, pgbouncer
@@ -56,6 +61,10 @@ def end_connections(admin: psycopg.Connection) -> None:
     admin.execute(f"SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE {others}")
 
 
+def open_cluster(store: Store) -> Cluster:
+    return Cluster.open(store, "default", clock=VirtualClock(VIRTUAL_START_US))
+
+
 # Paused processes
 
 
@@ -63,20 +72,21 @@ def test_writer_stalled_in_transaction_is_overtaken_and_then_retries(
     open_with: Callable[..., Store],
 ) -> None:
     """It stands still while it holds the stream, as a stopped process does."""
-    pausing = AppendingLog(open_with(idle_in_transaction_session_timeout="100"), "default")
-    other = AppendingLog(open_with(), "default")
-    other.append([draft()], at=1)
+    pausing = open_cluster(open_with(idle_in_transaction_session_timeout="500"))
+    other = open_cluster(open_with())
+    other.apply([node("first")])
     seen = []
 
-    def pause(tail: object) -> bool:
-        seen.append(len(list(tail)))
+    def pause(batch: Batch) -> None:
+        seen.append(pausing.position)
         if len(seen) == 1:
-            assert other.append([draft("other")], at=1).last == 2
-        return True
+            other.apply([node("other")])
+            assert other.position == 2
+        batch.apply(node("paused"), namespace=None)
 
-    assert pausing.append([draft()], at=1, snapshot_position=0, guard=pause).last == 3
+    assert [event.position for event in pausing.append_changes(pause, actor="test", epoch=None)] == [3]
     assert seen == [1, 2]
-    assert verify_log(other, deep=True).position == 3
+    assert verify_log(other.log, deep=True).position == 3
 
 
 @pytest.fixture
@@ -216,41 +226,77 @@ def test_a_slow_reader_keeps_no_transaction_open(postgres_store: Store, admin: p
 
 @pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("events", [1, MANY])
-def test_append_is_stored_exactly_once_wherever_the_connection_is_cut(
+def test_append_knows_whether_it_is_stored_wherever_the_connection_is_cut(
     postgres_url: str, open_with: Callable[..., Store], events: int
 ) -> None:
     """Before it is sent, in the middle, and after it was committed but before that was heard."""
     host = make_url(postgres_url).query["host"]
     assert isinstance(host, str)
+    outcomes = set()
     with CuttableProxy(host) as way:
         log = AppendingLog(open_with(host=way.folder), "default")
         for pieces in count():
             for _ in range(2):  # so that there are connections, and none is cut while it is made
                 before = log.append(drafts(events), at=1).last
             way.cut_after(pieces)
-            appended = log.append(drafts(events), at=1)
+            try:
+                appended = log.append(drafts(events), at=1)
+                outcomes.add("committed" if way.cuts > pieces else "not cut")
+            except errors.RolledBack:
+                appended = log.append(drafts(events), at=1)
+                outcomes.add("rolled back")
             assert (appended.first, appended.last) == (before + 1, before + events)
             if way.cuts <= pieces:
                 break  # the whole conversation is shorter
-        assert way.cuts >= 2
+        assert outcomes == {"rolled back", "committed", "not cut"}
         log.store.close()
     assert verify_log(AppendingLog(open_with(), "default"), deep=True).position == appended.last
+
+
+@pytest.mark.slow(one_in=2)
+@pytest.mark.parametrize("events", [1, MANY])
+def test_commit_is_stored_exactly_once_wherever_the_connection_is_cut(
+    postgres_url: str, open_with: Callable[..., Store], events: int
+) -> None:
+    """The caller notices nothing, and the State has each event once."""
+    host = make_url(postgres_url).query["host"]
+    assert isinstance(host, str)
+    names = map("n{}".format, count())
+    with CuttableProxy(host) as way:
+        cluster = open_cluster(open_with(host=way.folder))
+        for pieces in count():
+            for _ in range(2):  # so that there are connections, and none is cut while it is made
+                cluster.apply([node(next(names))])
+            before, batch = cluster.position, cluster.new_batch()
+            for _ in range(events):
+                batch.apply(node(next(names)), namespace=None)
+            way.cut_after(pieces)
+            appended = cluster.append(batch.payloads, actor="test")
+            assert [event.position for event in appended] == list(range(before + 1, before + events + 1))
+            if way.cuts <= pieces:
+                break  # the whole conversation is shorter
+            assert cluster.position == cluster.log.head().position == before + events
+        assert way.cuts >= 2
+        cluster.log.store.close()
+    assert verify_log(AppendingLog(open_with(), "default"), deep=True).position == before + events
 
 
 @pytest.mark.parametrize("pieces", [0, 1])
 def test_append_with_unknown_outcome_raises_connection_lost(
     postgres_url: str, open_with: Callable[..., Store], pieces: int
 ) -> None:
-    """The request or its answer is lost, and then the server is away."""
+    """The request to commit or its answer is lost, and then the server is away."""
     host = make_url(postgres_url).query["host"]
     assert isinstance(host, str)
     with CuttableProxy(host) as way:
         log = AppendingLog(open_with(host=way.folder), "default")
         for _ in range(2):
             log.append([draft()], at=1)
-        way.cut_after(pieces, for_good=True)
-        with pytest.raises(errors.ConnectionLost, match="check whether the change was made"):
-            log.append([draft()], at=1)
+        with (
+            pytest.raises(errors.ConnectionLost, match="check whether the change was made"),
+            log.transaction(alongside=lambda _: way.cut_after(pieces, for_good=True)) as pending,
+        ):
+            pending.append(EventBatch(drafts=[draft()], at=1))
         with pytest.raises(errors.StoreUnavailable, match="cannot be reached") as caught:
             log.append([draft()], at=1)
         assert not isinstance(caught.value, errors.ConnectionLost)  # nothing was sent
@@ -354,7 +400,7 @@ def test_connection_count_stays_within_pool_size_with_many_streams(
     """However many streams are in use at a time."""
     logs = [AppendingLog(postgres_store, f"stream-{number}") for number in range(40)]
 
-    def use(log: EventLog) -> None:
+    def use(log: AppendingLog) -> None:
         for _ in range(5):
             log.append([draft()], at=1)
             assert len(list(log.read())) == log.head().position
@@ -369,7 +415,7 @@ def test_connection_count_stays_within_pool_size_with_many_streams(
         others = "datname = current_database() AND pid <> pg_backend_pid()"
         found = admin.execute(f"SELECT count(*) FROM pg_stat_activity WHERE {others}").fetchone()
     assert found is not None
-    assert found[0] <= POOL_SIZE + AUTOCOMMIT_POOL_SIZE + 1
+    assert found[0] <= POOL_SIZE + 1
     assert [log.head().position for log in logs] == [5] * 40
 
 

@@ -1,8 +1,8 @@
 """A pruned log is valid at every step, and writers and readers go on."""
 
 import io
-from collections.abc import Callable, Sequence
-from contextlib import closing
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing, contextmanager
 from pathlib import Path
 
 import pytest
@@ -17,7 +17,7 @@ from ganger.store.appending_log import AppendingLog
 from ganger.store.beginnings import LogStart, StateLine
 from ganger.store.chain import LogHead, StoredEvent
 from ganger.store.engine import Store, open_store
-from ganger.store.errors import CommitConflict, StoreLocked
+from ganger.store.errors import StoreLocked
 from ganger.store.files.backup import restore_backup, write_backup
 from ganger.store.log import PAGE, EventLog
 from ganger.store.retention import pruning
@@ -152,13 +152,6 @@ def test_reader_overtaken_by_prune_raises_expired_with_new_start(log: EventLog) 
         list(reader)
 
 
-def test_guarded_append_from_a_pruned_position_raises_commit_conflict(log: EventLog) -> None:
-    log.append(drafts(3), at=1)
-    prune(log, 2)
-    with pytest.raises(CommitConflict):
-        log.append([draft()], at=2, guard=lambda _tail: True, snapshot_position=1)
-
-
 def test_slower_of_two_concurrent_prunes_fails_and_changes_nothing(log: EventLog) -> None:
     log.append(drafts(4), at=1)
     slower = start_at(log, 3)
@@ -211,3 +204,26 @@ def test_pruned_log_survives_schema_downgrade_and_upgrade(store: Store, swept: b
     before = log.read_start_with_events(), log.head()
     down_and_up(store, "0007")
     assert (log.read_start_with_events(), verify_log(log, deep=True)) == before
+
+
+def test_ids_of_a_commit_that_a_prune_overtakes_are_not_cached(
+    log: AppendingLog, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Between a commit and its return, another thread can prune and append."""
+    lock_stream = log._lock_stream
+
+    @contextmanager
+    def overtaken() -> Iterator[object]:
+        monkeypatch.undo()
+        with lock_stream() as locked:
+            yield locked
+        log.append([draft("b")], at=1)
+        prune(log, 1)
+        log.append([draft("b")], at=1)
+
+    monkeypatch.setattr(log, "_lock_stream", overtaken)
+    log.append([draft("a")], at=1)
+    log.append([draft("a")], at=1)
+
+    assert [each.position for each in log.history("Pod/default/a")] == [4]
+    verify_log(log, deep=True)

@@ -70,20 +70,20 @@ def test_no_feature_names_a_release_that_checks_nothing():
 
 @pytest.mark.parametrize("how", ["first append", "later append", "many events"])
 def test_only_a_committed_event_adds_its_requirement(store, location, monkeypatch, how):
-    def cancel(_outcomes):
+    def cancel(_connection):
         raise InterruptedError
 
     monkeypatch.setitem(EVENT_RELEASES, ("Novelty", 1), THIS_RELEASE)
     before = store_version(location).requirements
     log = AppendingLog(store, "default")
     batch = [draft(kind="Novelty")] * (MIN_COPY_EVENTS if how == "many events" else 2)
-    with pytest.raises(InterruptedError):
-        log.append_all([EventBatch(drafts=batch, at=1)], check=cancel)
+    with pytest.raises(InterruptedError), log.transaction(alongside=cancel) as pending:
+        pending.append(EventBatch(drafts=batch, at=1))
     if how == "later append":
-        refused, _ = log.append_all(
-            [EventBatch(drafts=batch, at=1, expected=7), EventBatch(drafts=drafts(1), at=1)]
-        )
-        assert isinstance(refused, PositionConflict)
+        with log.transaction() as pending:
+            with pytest.raises(PositionConflict):
+                pending.append(EventBatch(drafts=batch, at=1, expected=7))
+            pending.append(EventBatch(drafts=drafts(1), at=1))
     assert store_version(location).requirements == before
 
     added = Requirement(THIS_RELEASE, "version 1 of the event Novelty")
@@ -97,10 +97,10 @@ def test_an_append_notices_a_requirement_that_is_committed_during_its_transactio
     log = AppendingLog(postgres_store, "default")
 
     def append():
-        with log.locked_until_append():
+        with log.transaction() as pending:
             with postgres_store.engine.begin() as other:
                 add_requirements(other, [Requirement(Release(99, 0, 0), "a novelty")])
-            log.append_all([EventBatch(drafts=drafts(count), at=1)])
+            pending.append(EventBatch(drafts=drafts(count), at=1))
 
     with pytest.raises(StoreUpgraded, match=r"needs ganger 99\.0\.0 or newer, because it has a novelty"):
         append()

@@ -85,8 +85,8 @@ def test_an_interrupted_write_stores_nothing_and_frees_the_file(
     with with_timeout(sqlite_path, 0.1) as store, with_timeout(sqlite_path, 0.1) as other:
         log = AppendingLog(store, "default")
         log.append([draft()], at=1)
-        with pytest.raises(error):
-            log.append_all([EventBatch(drafts=[draft()], at=2)], alongside=write_more)
+        with pytest.raises(error), log.transaction(alongside=write_more) as pending:
+            pending.append(EventBatch(drafts=[draft()], at=2))
         AppendingLog(other, "default").append([draft()], at=3)
         log.append([draft()], at=4)
         assert [each.at for each in log.read()] == [1, 3, 4]

@@ -20,7 +20,6 @@ from ganger.store.appending_log import AppendingLog
 from ganger.store.databases import sqlite
 from ganger.store.engine import open_store
 from ganger.store.leases import acquire
-from ganger.store.log import EventLog
 from support.stores.drafts import draft, drafts
 
 BEFORE = 5
@@ -31,7 +30,7 @@ BULK = 300
 COPIED_ROWS = 100  # a step each
 
 
-def prepare(log: EventLog) -> None:
+def prepare(log: AppendingLog) -> None:
     """Append the events that are acknowledged before the crash."""
     log.append(drafts(BEFORE), at=1)
 
@@ -41,23 +40,20 @@ def batch_of(scenario: str) -> list[Draft]:
     return [*drafts(BULK if scenario == "bulk" else 3), draft("new", kind="GroupAttempted")]
 
 
-def append_batch(log: EventLog, scenario: str) -> None:
+def append_batch(log: AppendingLog, scenario: str) -> None:
     """Append it; the idempotency key makes it safe to do again."""
     match scenario:
-        case "unlocked":
+        case "keyless":
             log.append(batch_of(scenario), at=2)
         case "group":
             log.append_all([EventBatch(drafts=[each], at=2) for each in batch_of(scenario)])
         case "commit":
             lease = acquire(log.store, log.stream, "worker")
-            log.append(
-                batch_of(scenario),
-                at=2,
-                epoch=lease.epoch,
-                guard=lambda tail: len(tail) == 1,
-                snapshot_position=BEFORE - 1,
-                idempotency_key=KEY,
-            )
+            with log.transaction() as pending:
+                assert len(list(log.read(BEFORE - 1, BEFORE))) == 1  # as the check of a decision reads
+                pending.append(
+                    EventBatch(drafts=batch_of(scenario), at=2, epoch=lease.epoch, idempotency_key=KEY)
+                )
         case _:
             log.append(batch_of(scenario), at=2, idempotency_key=KEY)
 
