@@ -54,10 +54,11 @@ class AppendingLog(EventLog):
                 if head.damage is not None:
                     raise MarkedAsDamaged(self.stream, head.damage)
                 find_key = partial(self._reader.find_idempotency_key, connection, head.id)
-                pending = PendingAppends(self.stream, head, self._cached_ids(head), find_key)
+                ids = self._cached_ids(head)
+                pending = PendingAppends(self.stream, head, ids, find_key)
                 yield pending
                 if pending:
-                    self._load_object_ids(connection, head, pending.subjects())
+                    self._load_object_ids(ids, connection, head, pending.subjects())
                     sent = pending
                     self.store.backend.write_rows(connection, pending.to_rows())
                 else:
@@ -68,7 +69,7 @@ class AppendingLog(EventLog):
             if sent is None or not self._was_committed(sent.head):
                 raise RolledBack(str(error)) from error
         if sent is not None:
-            self._object_ids.update(sent.new_ids)
+            ids.update(sent.new_ids)  # the lock is gone, so another thread may have begun a new cache
             self.seen.advance_head(LogHead(sent.head.position, sent.head.hash, sent.head.at_us))
             self.store.change_feed.announce_append(self.stream, sent.head.position)
 
@@ -121,10 +122,12 @@ class AppendingLog(EventLog):
             self._object_ids, self._forgotten = {}, head.forgotten
         return self._object_ids
 
-    def _load_object_ids(self, connection: Connection, head: StreamRow, subjects: set[str]) -> None:
-        """Add the stored ids of `subjects` to the cache."""
+    def _load_object_ids(
+        self, ids: dict[str, int], connection: Connection, head: StreamRow, subjects: set[str]
+    ) -> None:
+        """Add the stored ids of `subjects` to the cache `ids`."""
         stored_ids = head.objects - head.forgotten  # all that were ever assigned, less the pruned ones
-        if len(self._object_ids) >= stored_ids:
+        if len(ids) >= stored_ids:
             return  # all ids are in memory, so any other subject is new
-        if unknown := sorted(subjects.difference(self._object_ids)):
-            self._object_ids.update(self.store.backend.object_ids_by_subject(connection, head.id, unknown))
+        if unknown := sorted(subjects.difference(ids)):
+            ids.update(self.store.backend.object_ids_by_subject(connection, head.id, unknown))
