@@ -208,8 +208,9 @@ class Clusters(ClusterOpener):
             with suppress(StoreError, CorruptLog):  # the next reader meets the same error, and reports it
                 view.refresh()
 
-        if (events[0].position - 1) // MAX_UNREAD != events[-1].position // MAX_UNREAD and not self._closed:
-            self.openers.submit(follow)
+        if (events[0].position - 1) // MAX_UNREAD != events[-1].position // MAX_UNREAD:
+            with suppress(RuntimeError):  # the server is shutting down, which must not fail the write
+                self.openers.submit(follow)
 
     def _build_served_cluster(self, cluster: ClusterView, requests: RequestBatcher) -> ServedCluster:
         """Build a ServedCluster with empty caches."""

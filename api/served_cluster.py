@@ -7,11 +7,13 @@ each the caches of the tools.
 import asyncio
 from collections.abc import Iterable, Mapping
 from concurrent.futures import Executor
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Annotated, Protocol, cast
 
 from fastapi import Depends, Request
+from starlette.concurrency import run_in_threadpool
 
 from ganger.api.access import CLUSTER_KEY, user_access_of
 from ganger.api.kubernetes.list_cache import ListCache
@@ -19,6 +21,7 @@ from ganger.api.kubernetes.watch_stream import WatchBroadcaster
 from ganger.api.log_stream import LogGrowthWaiter
 from ganger.api.pages.page_cache import PageCache
 from ganger.api.pages.update_pacer import UpdatePacer
+from ganger.domain.errors import CorruptLog
 from ganger.store.log import EventLog
 from ganger.worker.cluster_view import ClusterView
 from ganger.worker.requests import RequestBatcher
@@ -29,7 +32,7 @@ class ServedCluster:
     """An open cluster, with its queue of writes, its watch streams and its caches."""
 
     cluster: ClusterView
-    """What readers see. Writers have a State of their own, in `requests`, so that no read waits for a write."""
+    """What readers see. Writers have their own State, in `requests`, so that no read waits for a write."""
     log: EventLog
     """The log that the followers and the cached answers are about."""
     requests: RequestBatcher
@@ -41,6 +44,17 @@ class ServedCluster:
     """The caches of `why` and the other tools, by their class."""
     lists: ListCache = field(default_factory=ListCache)
     user: str | None = None
+
+    @property
+    def is_behind(self) -> bool:
+        """Whether this server has written or seen a commit that the readers' State lacks. Needs no query."""
+        return self.cluster.position < self.cluster.log.seen.head.position
+
+    def catch_up(self) -> None:
+        """Fold the commits that the readers' State is known to lack. Raises StoreError."""
+        if self.is_behind:
+            with suppress(CorruptLog):  # the past can still be read, and a reader of the present reports it
+                self.cluster.refresh()
 
     def tool_cache[Cache](self, cls: type[Cache]) -> Cache:
         """Return this cluster's cache of the class `cls`. `Clusters` lists the classes."""
@@ -88,7 +102,14 @@ class ClusterOpener(Protocol):
 
 
 async def get_existing_cluster(request: Request) -> ServedCluster:
-    """The cluster that the path selects. Raises NotFound."""
+    """The cluster that the path selects, with all writes that this server has answered. Raises NotFound."""
+    served = await _get_cluster_as_it_is(request)
+    if served.is_behind:
+        await run_in_threadpool(served.catch_up)
+    return served
+
+
+async def _get_cluster_as_it_is(request: Request) -> ServedCluster:
     return await _resolve_cluster(request, must_exist=True)
 
 
@@ -100,14 +121,17 @@ async def _resolve_cluster(request: Request, *, must_exist: bool) -> ServedClust
     clusters: ClusterOpener = request.app.state.clusters
     name = request.scope.get(CLUSTER_KEY, clusters.default)
     served = clusters.get_if_open(name)
-    if served is None or (must_exist and served.cluster.position == 0):
+    if served is None or (must_exist and served.cluster.position == 0 and not served.is_behind):
         opening = partial(clusters.open, name, must_exist=must_exist)
         served = await asyncio.get_running_loop().run_in_executor(clusters.openers, opening)
     return served.as_user(user_access_of(request).user)
 
 
 ExistingCluster = Annotated[ServedCluster, Depends(get_existing_cluster)]
-"""The cluster that the path selects; 404 if there is none."""
+"""The cluster that the path selects; 404 if there is none. A stream calls `catch_up` for its later parts."""
+
+LaggingCluster = Annotated[ServedCluster, Depends(_get_cluster_as_it_is)]
+"""The same, but its State may be behind. Only for a route that writes, or that always calls `refresh`."""
 
 AnyCluster = Annotated[ServedCluster, Depends(_get_or_create_cluster)]
-"""The cluster that the path selects; a new one if there is none."""
+"""The cluster that the path selects; a new one if there is none. Its State may be behind, too."""

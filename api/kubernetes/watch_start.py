@@ -1,8 +1,8 @@
 """GET of a list with `watch=true`."""
 
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from functools import partial
-from typing import Final
+from typing import Any, Final
 
 from fastapi.responses import Response
 from starlette.requests import Request
@@ -60,7 +60,7 @@ def watch_reply(
         selection=parse_selection(resource, namespace, query),
         bookmarks=query.allow_watch_bookmarks,
         timeout_s=query.timeout_seconds or DEFAULT_TIMEOUT_S,
-        form=None if answer.shape is Shape.PLAIN else partial(answer.objects, view=StateAndTime()),
+        form=None if answer.shape is Shape.PLAIN else partial(_in_asked_shape, served, answer),
         has_only_metadata=answer.shape is Shape.METADATA,
     )
     position = parse_resource_version(query.resource_version or "0")
@@ -75,6 +75,14 @@ def watch_reply(
     return AnswerInParts(
         _stream_watch_lines(served, wanted, first, position), media_type=JSON, headers=_HEADERS
     )
+
+
+def _in_asked_shape(
+    served: ServedCluster, answer: AnswerFormat, objects: Sequence[Mapping[str, Any]]
+) -> Sequence[Mapping[str, Any]]:
+    if answer.shape is Shape.TABLE:  # some columns come from the State, which must have the change
+        served.catch_up()
+    return answer.objects(objects, StateAndTime())
 
 
 async def _stream_watch_lines(

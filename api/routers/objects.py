@@ -56,7 +56,7 @@ from ganger.api.kubernetes.watch_start import watch_reply
 from ganger.api.kubernetes.writing import make_put_transform
 from ganger.api.replies import json_reply
 from ganger.api.schemas import Object, openapi_responses
-from ganger.api.served_cluster import AnyCluster, ExistingCluster, ServedCluster
+from ganger.api.served_cluster import AnyCluster, ExistingCluster, LaggingCluster, ServedCluster
 from ganger.api.url_parameters import DRY_RUN_HELP
 from ganger.tables.table_facts import table_needs_cluster_state
 
@@ -168,9 +168,11 @@ def _add_get_route(router: APIRouter, resource: Resource, path: str, called: str
         responses=openapi_responses(object_schema_name(resource), *_READ_ERRORS),
         openapi_extra=_openapi_extra(resource),
     )
-    def read(request: Request, served: ExistingCluster, name: str, query: Get) -> Response:
+    def read(request: Request, served: LaggingCluster, name: str, query: Get) -> Response:
         refuse_options(request, "get")
         answer = AnswerFormat(request, served.cluster, resource, is_list=False)
+        if query.at is not None:  # `get_object` refreshes only for the present
+            served.catch_up()
         view = resolve_state_and_time(served.cluster, query)
         shown = get_object(served.cluster, resource, _path_namespace(request), name, view)
         return json_reply(answer.objects([shown], view)[0])
@@ -204,7 +206,7 @@ def _add_write_routes(router: APIRouter, resource: Resource) -> None:
         responses=openapi_responses(Object, *_WRITE_ERRORS),  # the object, or a Status if it is gone
         openapi_extra=_openapi_extra(resource, body=UNTYPED_BODY),
     )
-    async def delete(request: Request, served: ExistingCluster, name: str, query: Deleting) -> Response:
+    async def delete(request: Request, served: LaggingCluster, name: str, query: Deleting) -> Response:
         await require_plain_json(request)
         options = parse_delete_options(await parse_body_object(request), query)
         dry, place = writing.is_dry_run(options.dry_run), _path_namespace(request)
@@ -283,7 +285,7 @@ def _add_put_and_patch_routes(
         responses=openapi_responses(object_schema_name(resource), *_WRITE_ERRORS),
         openapi_extra=_openapi_extra(resource, body=object_request_body(resource)),
     )
-    async def replace(request: Request, served: ExistingCluster, name: str, options: Options) -> Response:
+    async def replace(request: Request, served: LaggingCluster, name: str, options: Options) -> Response:
         await require_plain_json(request)
         manifest = await read_manifest(request, kind, resource.api_version)
         change = make_put_transform(manifest, name)
@@ -296,7 +298,7 @@ def _add_put_and_patch_routes(
         responses=openapi_responses(object_schema_name(resource), *_WRITE_ERRORS),
         openapi_extra=_openapi_extra(resource, body=PATCH_BODY),
     )
-    async def patch(request: Request, served: ExistingCluster, name: str, options: Options) -> Response:
+    async def patch(request: Request, served: LaggingCluster, name: str, options: Options) -> Response:
         await require_plain_json(request)
         patch = await read_patch(request, kind)
         refuse_options(request, "patch")

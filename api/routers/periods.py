@@ -176,6 +176,7 @@ async def _read_page_in_slot(request: Request, served: ServedCluster, query: Per
 
 
 def _read_page(request: Request, served: ServedCluster, query: PeriodQuery) -> PeriodPage:
+    served.catch_up()
     cluster, wanted = served.cluster, query.to_filter(request)
     begins, after = cluster.log.position_before_start(), query.start(cluster)
     if not query.cursor:

@@ -16,6 +16,7 @@ It is not in the store, since read-only servers could not build it there.
 import threading
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
 from functools import cached_property
 from itertools import chain
 
@@ -52,15 +53,15 @@ class ReadNames(NameIndex):
         self._unread_manifests: defaultdict[str, set[int]] = defaultdict(set)
         """The positions of the manifests of loaded States, by namespace."""
         self._forgetting = threading.Lock()
-        with writing.lock, cluster.lock:
+        with cluster.lock:
             cluster.log.on_read = writing.log.on_read = self._index_event
             cluster.on_state_loaded = writing.on_state_loaded = self._index_state
             writing.listen(self._index_decoded)
-            if writing.position:
-                self._index_state(writing.state)
             if isinstance(cluster, ListedCluster):  # it has all events in memory
                 self._index_decoded(cluster.state, list(cluster.read_events(0)))
             self._index_state(cluster.state)
+            with suppress(CorruptLog):  # then nobody gets further
+                cluster.refresh()  # which indexes what only the writers have seen so far
 
     def forget_pruned_names(self) -> None:
         """After a prune, drop the words that the prune before it removed. Answers may still need the rest."""

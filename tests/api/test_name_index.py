@@ -15,7 +15,7 @@ from support.running.advising import Advising, refused
 
 
 def _index_after_reading(cluster: Cluster) -> ReadNames:
-    index = ReadNames(cluster)
+    index = ReadNames(cluster, cluster)
     list(cluster.log.read())
     return index
 

@@ -2,6 +2,7 @@
 
 import pytest
 
+from ganger.store.chain import EMPTY_HEAD
 from ganger.store.engine import Store
 from ganger.worker.cluster import Cluster
 from support.objects.build import group, node, pod
@@ -42,7 +43,8 @@ def test_every_route_reflects_events_appended_by_another_process(
         writer.apply([group("late", 1), member])
     cluster, behind = api.served.cluster, []
     for url in _urls(api):
-        cluster._state = cluster.state_at(known)
+        cluster._current.replace(cluster.state_at(known))
+        cluster.log.seen.head = EMPTY_HEAD  # or the server would know that it is behind
         first = api.client.get(url)
         assert first.status_code < 500, url
         cluster.refresh()
