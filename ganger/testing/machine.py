@@ -13,7 +13,7 @@ import shlex
 import sys
 import weakref
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import ExitStack
 from functools import partial, wraps
 from itertools import count, islice
@@ -25,17 +25,19 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, pr
 
 from ganger.domain import events as ev
 from ganger.domain.cycle import decide
-from ganger.domain.errors import CorruptLog
-from ganger.domain.events.envelope import decode_line
-from ganger.domain.events.upcasters import EVENT_READER
+from ganger.domain.errors import Unfoldable
+from ganger.domain.events.envelope import SCHEDULER, decode_line
+from ganger.domain.events.upcasters import EVENT_READER, encode_event_for_append
 from ganger.domain.kube.times import SECOND
 from ganger.domain.reducer import fold
+from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT, encode_state
 from ganger.domain.state.state import State
 from ganger.interpreting.admission.configuration.write import dump_configuration
 from ganger.interpreting.describing.event_summaries import summarize_event
 from ganger.replay.sources import StoredLog
+from ganger.store.append import EventBatch
 from ganger.store.chain import EMPTY_HEAD
 from ganger.store.engine import Store
 from ganger.store.errors import CommitConflict
@@ -251,14 +253,28 @@ class ClusterMachine(RuleBasedStateMachine):
             self._open_cluster().commit(decision)
         try:
             if decision is not None:
-                self.cluster.commit(decision)
+                self._commit_late(decision)
         except CommitConflict:
             what = "A decision was dropped for a change that it does not rely on."
             self._assert_equal(what, "committed", False, is_harmless)
-        except CorruptLog:
-            self.the_scheduling_rules_pass()  # they name the event that the commit check has missed
-            raise
         self.cluster.refresh()
+
+    def _commit_late(self, decision: Decision, then: Iterable[Decision] = ()) -> None:
+        """Commit a decision that newer events have overtaken. Raises CommitConflict.
+
+        If it passes the commit check but cannot be folded, the cluster stores nothing. Then it is appended
+        here, so that the rules can name the event that the check has missed, and the saved log shows it.
+        """
+        try:
+            self.cluster.commit(decision, then)
+        except Unfoldable:
+            drafts = [
+                encode_event_for_append(each, actor=SCHEDULER, cause=decision.cause)
+                for each in decision.payloads
+            ]
+            self.cluster.log.append_all([EventBatch(drafts=drafts, at=self.clock.now())])
+            self.the_scheduling_rules_pass()
+            raise
 
     @rule(steps=st.integers(1, 8), most=st.sampled_from([1, 2, 3, 64]))
     @_defer_first_error
@@ -278,7 +294,7 @@ class ClusterMachine(RuleBasedStateMachine):
         following = iter(lambda: decide(self.state, self.clock.now()), None)
         head = self.cluster.log.head()
         try:
-            self.cluster.commit(first, islice(following, number - 1))
+            self._commit_late(first, islice(following, number - 1))
         except CommitConflict:
             self._assert_equal(
                 "A run was refused, but the log has changed.", "head", self.cluster.log.head(), head
