@@ -29,7 +29,9 @@ class Server:
         self.process = process
         self.url = url
         self.told = told
-        self.client = httpx2.Client(base_url=url, timeout=TIMEOUT_S)
+        # The server closes an idle connection after 5 seconds, and a request at that moment would be lost.
+        limits = httpx2.Limits(keepalive_expiry=2)
+        self.client = httpx2.Client(base_url=url, timeout=TIMEOUT_S, limits=limits)
 
     def post(self, path: str, *manifests: Any) -> list[Any]:
         replies = [self.client.post(path, json=manifest) for manifest in manifests]
