@@ -41,16 +41,21 @@ class EventBatch(msgspec.Struct, frozen=True, kw_only=True):
     epoch: int | None = None
 
     def __post_init__(self) -> None:
-        for subjects in {draft.subjects: None for draft in self.drafts}:
-            before = None
-            for subject in subjects:
-                if before is not None and before >= subject:
-                    raise ValueError(f"subjects must be sorted, without duplicates: {subjects}")
-                if "\0" in subject or not is_utf8_encodable(subject):
-                    raise ValueError(
-                        f"a subject must be text without NUL, since PostgreSQL cannot store NUL: {subject!r}"
-                    )
-                before = subject
+        require_storable_subjects(self.drafts)
+
+
+def require_storable_subjects(drafts: Sequence[Draft]) -> None:
+    """Raise ValueError for subjects that the index cannot take."""
+    for subjects in {draft.subjects: None for draft in drafts}:
+        before = None
+        for subject in subjects:
+            if before is not None and before >= subject:
+                raise ValueError(f"subjects must be sorted, without duplicates: {subjects}")
+            if "\0" in subject or not is_utf8_encodable(subject):
+                raise ValueError(
+                    f"a subject must be text without NUL, since PostgreSQL cannot store NUL: {subject!r}"
+                )
+            before = subject
 
 
 class Appended(NamedTuple):

@@ -2,13 +2,14 @@
 
 import logging
 import threading
+import time
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, nullcontext
 from copy import copy
 from functools import partial
 from os import PathLike, fspath
 from pathlib import Path
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from sqlalchemy import URL, Connection, Engine
 from sqlalchemy.exc import DBAPIError
@@ -42,6 +43,9 @@ from ganger.store.stream_reader import StreamReader
 from ganger.text.url_masking import mask_secrets
 lazy from ganger.store.databases.postgres import PostgreSQL
 lazy from ganger.store.files.compression import reject_log_or_backup
+
+_LOCK_PROBES: Final = 10
+_LOCK_PROBE_INTERVAL_S: Final = 0.005
 
 log = logging.getLogger("ganger.store")
 
@@ -153,6 +157,18 @@ class Store:
         except GangerError as error:
             self._raise_if_caused_by_upgrade(error)
             raise
+
+    def has_open_write(self, stream: str) -> bool:
+        """Whether a write to `stream` that has begun by now may still be open. Raises StoreError.
+
+        It waits a little, so that an ordinary write does not count.
+        """
+        with self.translated_errors:
+            for _ in range(_LOCK_PROBES):
+                if not self.backend.is_locked(stream):
+                    return False
+                time.sleep(_LOCK_PROBE_INTERVAL_S)
+        return True
 
     def open_writable_twin(self) -> Store:
         """Open the same database again, for writing. Its tables are not upgraded. The caller closes it."""

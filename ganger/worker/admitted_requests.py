@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from ganger.domain.errors import Forbidden, Refused, Unfoldable, drop_tracebacks
 from ganger.domain.events.envelope import USER
 from ganger.domain.events.upcasters import encode_event_for_append
+from ganger.store.append import require_storable_subjects
 from ganger.store.errors import StoreError
 from ganger.worker.atomic_commit import NewBatch
 from ganger.worker.cluster_view import ClusterView
@@ -64,6 +65,7 @@ class AdmittedRequests[Result]:
             # With the prefix, a user named "scheduler" is not taken for the scheduler.
             by = self._actor if request.user is None else f"{USER}:{request.user}"
             drafts = [encode_event_for_append(payload, actor=by) for payload in payloads]
+            require_storable_subjects(drafts)
         except StoreError:  # no fault of this request, and the transaction may have ended
             raise
         except Exception as error:  # noqa: BLE001 — raised in the caller's thread

@@ -140,7 +140,7 @@ class Decider:
             run = []
             events = cluster.commit_run(self._continue_run(run), epoch=self.epoch)
         self._report_latencies(run, events)
-        return True
+        return bool(run)
 
     def _continue_run(self, run: list[_TimedDecision]) -> Iterator[Decision]:
         """Add decisions to those of one transaction. The caller folds each before it asks for the next."""

@@ -55,6 +55,10 @@ class Backend(Protocol):
         """Lock the stream until the transaction ends, and return its row, which is added if it is missing."""
         ...
 
+    def is_locked(self, name: str) -> bool:
+        """Return whether a transaction of any process has locked the stream. Waits for none."""
+        ...
+
     def object_ids_by_subject(
         self, connection: Connection, stream_id: int, subjects: Sequence[str]
     ) -> dict[str, int]:

@@ -116,6 +116,11 @@ SELECT pg_backend_pid(), CASE WHEN {_IS_CHOSEN} THEN setting::int ELSE {LOCK_TIM
 FROM pg_settings WHERE name = 'lock_timeout'
 """
 
+_LOCKING_TRANSACTION: Final = (
+    "SELECT 1 FROM streams JOIN pg_locks ON transactionid = streams.xmax WHERE name = %s LIMIT 1"
+)
+"""A row's `xmax` is the last transaction that has locked it. Unlike a try to lock, this needs no write."""
+
 _LIMIT_STATEMENTS: Final = (
     "SELECT current_setting('statement_timeout'), set_config('statement_timeout', %s, true)"
 )
@@ -316,6 +321,10 @@ class PostgreSQL:
         return _select_stream_for_update(connection, name, "SKIP LOCKED") or self._wait_for_stream(
             connection, name
         )
+
+    def is_locked(self, name: str) -> bool:
+        with self.reader.begin() as connection:
+            return bool(connection.exec_driver_sql(_LOCKING_TRANSACTION, (name,)).all())
 
     def _wait_for_stream(self, connection: Connection, name: str) -> StreamRow:
         """`lock_timeout` alone begins again each time that a writer ahead of this one gives up."""

@@ -169,7 +169,7 @@ def test_no_pod_is_bound_while_the_store_is_unavailable(world, sqlite_path, monk
             raise StoreUnavailable("the store is away")
 
         with monkeypatch.context() as patch:
-            patch.setattr(replica.cluster.log, "append_all", away)
+            patch.setattr(replica.cluster.log, "transaction", away)
             world.add_gang("b")
             wait_for(lambda: len(refused) >= 3)
             assert sorted(world.server.bindings) == ["a0", "a1"]

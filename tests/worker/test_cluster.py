@@ -29,7 +29,7 @@ from ganger.store.engine import Store, open_store
 from ganger.store.errors import IdempotencyMismatch
 from ganger.store.snapshots import Snapshots
 from ganger.whatif.whatif import whatif
-from ganger.worker import folded_log
+from ganger.worker import current_state, folded_log
 from ganger.worker.batch import Request
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -355,7 +355,7 @@ def test_open_loads_snapshot_and_folds_only_later_events(
         read.extend(found)
         return whole(state, found)
 
-    monkeypatch.setattr(folded_log, "fold", fold)
+    monkeypatch.setattr(current_state, "fold", fold)
     again = Cluster.open(shared_store, filled.log.stream, clock=clock)
     assert [event.position for event in read] == [4, 5]
     assert encode_state(again.state) == encode_state(filled.state)
@@ -453,7 +453,7 @@ def test_a_fold_that_fails_half_way_leaves_no_half_state(
         raise MemoryError
 
     with monkeypatch.context() as patch:
-        patch.setattr(folded_log, "fold", fold_one)
+        patch.setattr(current_state, "fold", fold_one)
         with pytest.raises(MemoryError):
             cluster.refresh()
     assert [type(event.payload).__name__ for event in cluster.refresh()] == ["NodeAdded", "NodeAdded"]

@@ -1,17 +1,14 @@
 """Runs of decisions: several in one transaction, and yet the same log as one by one."""
 
 from collections.abc import Callable, Iterator, Sequence
-from functools import partial
-from itertools import count
+from itertools import count, islice
 from types import SimpleNamespace
-from typing import Any
 
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from ganger.domain.cycle import decide
-from ganger.domain.errors import PositionConflict
 from ganger.domain.events import Event, GroupAttempted
 from ganger.domain.events.envelope import decode_line
 from ganger.domain.events.upcasters import EVENT_READER
@@ -22,19 +19,18 @@ from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.state.state import State
 from ganger.replay.replay import StoredLog, replay
-from ganger.store.append import AppendOutcome, EventBatch
 from ganger.store.engine import Store
-from ganger.store.errors import StaleEpoch, StoreUnavailable
+from ganger.store.errors import CommitConflict, StaleEpoch, StoreUnavailable
 from ganger.store.leases import acquire
 from ganger.store.verify import verify_log
 from ganger.worker import cycle_worker
-from ganger.worker.atomic_commit import CommittingLog
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Limits, Worker
 from support.objects.build import VIRTUAL_START_US, Manifest, group, node, pod
 from support.objects.memory_clusters import entities_with_missed_retry
 from support.objects.strategies import CLASSES, Action, actions, perform, priority_class
+from support.stores.transactions import count_batches, losing_connection
 from support.suite.rounds import rounds
 
 _streams = count(1)
@@ -67,14 +63,7 @@ class RunSetup(Writer):
         super().__init__(self.open())
         if manifests:
             self.cluster.apply(manifests)
-        self.together: list[int] = []
-        append_all = self.cluster.log.append_all
-
-        def counted(batches: Sequence[EventBatch], **conditions: Any) -> list[AppendOutcome]:
-            self.together.append(len(batches))
-            return append_all(batches, **conditions)
-
-        self.cluster.log.append_all = counted  # type: ignore[method-assign]
+        self.together = count_batches(self.cluster.log)
 
     def open(self) -> Cluster:
         """What another process sees."""
@@ -129,7 +118,7 @@ def test_single_decision_is_committed_without_a_run(
     context: Callable[..., RunSetup], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     at = context(node("n", cpu="8"), *gang("a"))
-    monkeypatch.delattr(CommittingLog, "commit_run")
+    monkeypatch.delattr(Worker.__base__, "_continue_run")
     Worker(at.cluster).settle(at.clock)
     assert at.together == [1, 1]
 
@@ -216,28 +205,41 @@ def in_the_run(monkeypatch: pytest.MonkeyPatch, number: int, happens: Callable[[
     return made
 
 
-@pytest.mark.parametrize("number", [1, 2, 4])
-def test_run_is_made_again_after_a_concurrent_write(
-    number: int, context: Callable[..., RunSetup], monkeypatch: pytest.MonkeyPatch
+def test_run_goes_on_from_a_concurrent_write_that_leaves_its_first_decision_valid(
+    context: Callable[..., RunSetup], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     at = context(node("n", cpu="8"), *GANGS)
-    made = in_the_run(monkeypatch, number, lambda: at.open().apply([node("m", cpu="64")]))
+    made = in_the_run(monkeypatch, 1, lambda: at.open().apply([node("m", cpu="64")]))
     worker = Worker(at.cluster)
     assert worker.step()
-    assert at.together == [4, 4]
+    assert at.together == [4]
     assert at.types()[13:] == ["NodeAdded", *["GroupAttempted", "PodBound", "PodBound"] * 4]
     at.assert_sound()
     worker.settle(at.clock)
-    assert [decision.attempt.entity for decision in made[4:]] == [f"PodGroup/default/{x}" for x in "abcd"]
-    assert {each.node for each in at.cluster.state.pods.values()} == {"m"}
+    assert [decision.attempt.entity for decision in made] == [f"PodGroup/default/{x}" for x in "abcd"]
+    assert [each.node for each in at.cluster.state.pods.values()] == [*"nn", *"m" * 6]
     at.assert_sound()
+
+
+def test_only_the_first_decision_of_a_run_is_made_without_the_lock(
+    context: Callable[..., RunSetup], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    at, locks = context(node("n", cpu="8"), *GANGS), []
+    monkeypatch.setattr(
+        cycle_worker,
+        "decide",
+        lambda *when: locks.append(at.store.backend.is_locked(at.stream)) or decide(*when),
+    )
+    assert Worker(at.cluster).step()
+    assert locks == [False, True, True, True, True]
+    assert not at.store.backend.is_locked(at.stream)
 
 
 def test_whole_run_is_discarded_if_its_first_decision_is_outdated(
     context: Callable[..., RunSetup], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     at = context(node("n", cpu="8"), *GANGS)
-    in_the_run(monkeypatch, 3, lambda: at.open().apply([node("n", cpu="4")]))
+    in_the_run(monkeypatch, 1, lambda: at.open().apply([node("n", cpu="4")]))
     worker = Worker(at.cluster)
     assert worker.step()
     bound, refused = ["GroupAttempted", "PodBound", "PodBound"], ["GroupAttempted"]
@@ -254,7 +256,7 @@ def test_a_worker_that_lost_its_lease_commits_nothing_of_a_run(context: Callable
     before = at.lines()
     with pytest.raises(StaleEpoch):
         Worker(at.cluster, epoch=old.epoch).step()
-    assert at.together == [4]
+    assert at.together == [1]
     assert at.lines() == before
     at.assert_sound()
 
@@ -265,18 +267,12 @@ def test_state_matches_log_after_connection_loss_during_run_commit(
 ) -> None:
     """Whoever loses the connection in a commit cannot know whether that was done."""
     at = context(node("n", cpu="8"), *GANGS)
-    append_all = at.cluster.log.append_all
     heard: list[Event] = []
     at.cluster.listen(lambda state, events: heard.extend(events))
 
-    def fail(batches: Sequence[EventBatch], *, expected: int | None = None) -> list[AppendOutcome]:
-        if written:
-            append_all(batches, expected=expected)
-        raise StoreUnavailable("the connection is gone")
-
     worker = Worker(at.cluster)
     with monkeypatch.context() as during:
-        during.setattr(at.cluster.log, "append_all", fail)
+        during.setattr(at.cluster.log, "transaction", losing_connection(at.cluster.log, written=written))
         with pytest.raises(StoreUnavailable):
             worker.step()
     assert at.cluster.state.position == 13
@@ -347,27 +343,19 @@ def test_log_stays_consistent_under_any_concurrent_write_during_run(shared_store
         for action, number in moves:
             at.cluster.refresh()
             head = at.cluster.state.position
-            other = Writer(at.open())
+            decided = decide(at.cluster.state, at.clock.now())
+            perform(action, Writer(at.open()))
+            following = iter(lambda: decide(at.cluster.state, at.clock.now()), None)
             try:
-                at.cluster.commit_run(_interrupted(at, number, partial(perform, action, other)))
-            except PositionConflict:
+                if decided is not None:
+                    at.cluster.commit(decided, islice(following, number - 1))
+                    assert at.cluster.state.position == at.cluster.log.head().position
+            except CommitConflict:
                 assert at.cluster.state.position == head
-                at.cluster.refresh()
-            assert at.cluster.state.position == at.cluster.log.head().position
+        at.cluster.refresh()
         at.assert_sound()
 
     holds()
-
-
-def _interrupted(at: RunSetup, number: int, happens: Callable[[], object]) -> Iterator[Decision]:
-    """All decisions that are due, and something that happens before number `number`, from 1, is used."""
-    for made in count(1):
-        decision = decide(at.cluster.state, at.clock.now())
-        if made == number:
-            happens()
-        if decision is None:
-            return
-        yield decision
 
 
 @pytest.mark.parametrize("limits", [Limits(decisions=2), Limits(events=6)], ids=["decisions", "events"])

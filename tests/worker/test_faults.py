@@ -23,6 +23,7 @@ from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.requests import RequestBatcher, RequestReply
 from support.objects.build import VIRTUAL_START_US, node, pod
+from support.stores.transactions import losing_connection
 
 TIMEOUT_S = 60
 
@@ -140,19 +141,8 @@ def test_state_matches_log_after_connection_loss_during_commit(
     cluster.apply([node("a")])
     heard: list[int] = []
     cluster.listen(lambda state, events: heard.extend(event.position for event in events))
-    append_all = cluster.log.append_all
-
-    def fail(batches: Any, *, check: Any, **conditions: Any) -> None:
-        def check_and_fail(outcomes: Any) -> None:
-            check(outcomes)
-            if not written:
-                raise StoreUnavailable("the connection is gone")
-
-        append_all(batches, check=check_and_fail, **conditions)
-        raise StoreUnavailable("the connection is gone")
-
     with monkeypatch.context() as during:
-        during.setattr(cluster.log, "append_all", fail)
+        during.setattr(cluster.log, "transaction", losing_connection(cluster.log, written=written))
         with pytest.raises(StoreUnavailable):
             cluster.apply([node("b")])
     assert heard == []

@@ -4,7 +4,7 @@ import sqlite3
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor, wait
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import closing, contextmanager
 
 import psycopg
 import pytest
@@ -17,9 +17,10 @@ from ganger.store import clock_skew, patience
 from ganger.store.databases import postgres
 from ganger.store.engine import open_store
 from ganger.store.errors import StoreLocked
-from ganger.worker import folded_log, lending_log
+from ganger.worker import folded_log
 from ganger.worker.clocks import SystemClock, VirtualClock
 from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.cycle_worker import Worker
 from ganger.worker.prepared_admission import PreparedAdmission
 from ganger.worker.requests import RequestBatcher
@@ -27,11 +28,6 @@ from support.objects.build import VIRTUAL_START_US, node, pod
 from support.stores.postgres import pgbouncer
 
 TIMEOUT_S = 30
-
-
-@pytest.fixture(autouse=True)
-def _lend_soon(monkeypatch):
-    monkeypatch.setattr(lending_log, "LEND_LATE_S", 0.06)
 
 
 @pytest.fixture
@@ -42,7 +38,9 @@ def threads():
 
 def open_cluster(store, name="default"):
     cluster = Cluster.open(store, name, clock=VirtualClock(VIRTUAL_START_US))
-    cluster.is_served = True
+    cluster.view = ClusterView.of_log(cluster.log, clock=cluster.clock)
+    cluster.view.load()
+    cluster.is_served = cluster.view.is_served = True
     return cluster
 
 
@@ -79,18 +77,19 @@ def create(requests, name, about=None):
 
 def until_it_writes(cluster):
     deadline = time.monotonic() + TIMEOUT_S
-    while not cluster.lock.offered_for_s:
+    while cluster.committer.began_s > time.monotonic():
         assert time.monotonic() < deadline
         time.sleep(0.001)
 
 
 def read(threads, cluster):
     """Return the nodes and the bound Pods, as a GET sees them."""
+    view = cluster.view
 
     def look():
-        with cluster.lock:
-            cluster.refresh()
-            return sorted(cluster.state.node_records), sum(bool(p.node) for p in cluster.state.pods.values())
+        with view.lock:
+            view.refresh()
+            return sorted(view.state.node_records), sum(bool(p.node) for p in view.state.pods.values())
 
     return threads.submit(look).result(TIMEOUT_S)
 
@@ -107,12 +106,10 @@ def assert_equals_its_log(cluster, heard):
     assert heard == list(range(1, cluster.log.head().position + 1))
 
 
-@pytest.mark.parametrize("locks_first", [False, True])
-def test_a_read_passes_a_request_that_waits(store, location, threads, locks_first):
+def test_a_read_passes_a_request_that_waits(store, location, threads):
     cluster = open_cluster(store)
     heard = heard_positions(cluster)
     cluster.apply([node("a")])
-    cluster._locked_writes_left = locks_first
     with locked(location):
         write = create(RequestBatcher(cluster, threads), "b")
         until_it_writes(cluster)
@@ -147,7 +144,6 @@ def test_a_read_passes_a_worker_that_waits(store, location, threads, pods, bound
 def paused_before_lock(store):
     """Let the store's next write wait as for a lock, while other processes can write."""
     goes_on, begin = threading.Event(), store.backend.write_transaction
-    store.backend.unlocked_limit = 0
     store.backend.write_transaction = lambda: goes_on.wait(TIMEOUT_S) and begin()
     try:
         yield
@@ -168,7 +164,7 @@ def test_a_read_that_passes_sees_other_servers_and_the_request_is_admitted_again
 
 
 @pytest.mark.parametrize("names", ["p", "pq"])
-def test_a_decision_is_made_again_if_a_read_has_folded_other_events(store, threads, names):
+def test_a_decision_that_waits_is_made_again_if_another_server_outdates_it(store, threads, names):
     cluster = open_cluster(store)
     heard = heard_positions(cluster)
     cluster.apply([node("a"), *map(pod, names)])
@@ -204,30 +200,21 @@ def test_a_read_does_not_see_a_request_whose_commit_hangs(postgres_store, thread
     assert_equals_its_log(cluster, heard)
 
 
-def test_a_writer_unlocks_the_store_while_it_waits_for_a_slow_reader(store, location, threads, monkeypatch):
-    monkeypatch.setattr(lending_log, "TAKE_BACK_S", 0.01)
+def test_a_slow_reader_does_not_delay_a_write(store, threads):
     cluster = open_cluster(store)
-    cluster.apply([node("a")])
-    with closing(store.open_writable_twin()) as twin, ExitStack() as reading:
-        with locked(location):
-            write = create(RequestBatcher(cluster, threads), "b")
-            until_it_writes(cluster)
-            reading.enter_context(cluster.lock)
-        while cluster._lend_after_s != lending_log.LEND_LATE_S:
-            time.sleep(0.001)
-        open_cluster(twin).apply([node("c")])
-    write.result(TIMEOUT_S)
-    assert read(threads, cluster) == (["a", "b", "c"], 0)
+    with cluster.view.lock:
+        assert create(RequestBatcher(cluster, threads), "a").result(TIMEOUT_S).outcome.change == "created"
+    assert read(threads, cluster) == (["a"], 0)
 
 
 def test_a_read_does_without_its_snapshot_if_the_store_is_locked(store, location, threads, monkeypatch):
     cluster = open_cluster(store)
-    open_cluster(store).apply([node("a"), node("b")])
-    monkeypatch.setattr(folded_log, "SNAPSHOT_EVERY", 2)
+    cluster.apply([node("a"), node("b")])
+    monkeypatch.setattr(folded_log, "WAYPOINT_EVERY", 2)
     monkeypatch.setattr(folded_log, "CACHE_WAIT_S", 0.01)
     with locked(location, "LOCK snapshots IN SHARE MODE"):
-        assert read(threads, cluster) == (["a", "b"], 0)
-    assert cluster.notes[0].startswith("no snapshot was saved at position 2: ")
+        assert threads.submit(cluster.view.state_at, 2).result(TIMEOUT_S).position == 2
+    assert cluster.view.notes[0].startswith("no snapshot was saved at position 2: ")
 
 
 def test_writes_to_many_locked_clusters_leave_a_connection_for_reads(postgres_url, threads):
@@ -289,67 +276,35 @@ def test_a_writer_that_has_locked_the_log_needs_no_second_connection(postgres_ur
     ):
         cluster = Cluster.open(store, "default", clock=SystemClock())
         cluster.apply([node("a")])
-        cluster._locked_writes_left = 1
         checkouts = []
 
-        def write():
+        def act(batch):
             event.listen(store.engine, "checkout", lambda *_: checkouts.append(1))
             assert len(list(cluster.log.events_of_type("NodeAdded"))) == cluster.log.head().position
             cluster.save_snapshot(cluster.state)
-            batch = cluster.new_batch()
             batch.create(node("b"), namespace=None)
-            return cluster.append(batch.payloads, actor="user")
 
-        assert [each.position for each in cluster.write_in_turn(write)] == [2]
+        assert [each.position for each in cluster.append_changes(act, actor="user", epoch=None)] == [2]
         assert not checkouts
 
 
 def test_a_request_waits_for_the_worker_if_the_store_has_no_time_limit(postgres_url, threads):
     with with_timeout(postgres_url, 0) as store:
         cluster = open_cluster(store)
-        with cluster.write_turn:
+        with cluster.lock:
             write = create(RequestBatcher(cluster, threads), "a")
             assert not wait([write], 0.1).done
         assert write.result(TIMEOUT_S).outcome.change == "created"
 
 
-def test_a_decision_has_the_time_of_the_log_if_a_read_has_folded_later_events(store, threads, monkeypatch):
+def test_a_decision_has_the_time_of_the_log_if_another_server_has_later_events(store):
     cluster, other = open_cluster(store), open_cluster(store)
     cluster.apply([node("a"), pod("p")])
     decision = decide(cluster.state, cluster.clock.now())
     other.clock.advance_to(VIRTUAL_START_US + 5_000_000)
     other.apply([node("b")])
-    write_rows = store.backend.write_rows
-    store.backend.unlocked_limit = 0
-    monkeypatch.setattr(
-        store.backend, "write_rows", lambda *rows: (read(threads, cluster), write_rows(*rows))
-    )
-    with cluster.write_turn:
-        cluster.commit(decision)
+    cluster.commit(decision)
     assert encode_state(cluster.state) == encode_state(open_cluster(store).state)
-
-
-def test_a_writer_that_has_borrowed_the_lock_does_not_block_the_lender(store, threads, monkeypatch):
-    cluster = open_cluster(store)
-    cluster.apply([node("a")])
-    cluster._locked_writes_left = 2
-    write_rows, has_borrowed, borrowers = store.backend.write_rows, threading.Event(), []
-
-    def borrow():
-        with cluster.lock:
-            has_borrowed.set()
-            cluster.apply([node("c")])
-
-    def lend_and_write(*rows):
-        if not borrowers:
-            borrowers.append(threads.submit(borrow))
-            assert has_borrowed.wait(TIMEOUT_S)
-        write_rows(*rows)
-
-    monkeypatch.setattr(lending_log, "TAKE_BACK_S", 0.01)
-    monkeypatch.setattr(store.backend, "write_rows", lend_and_write)
-    create(RequestBatcher(cluster, threads), "b").result(TIMEOUT_S)
-    assert read(threads, cluster) == (["a", "b", "c"], 0)
 
 
 def test_a_new_worker_misses_no_request(store, threads, monkeypatch):
@@ -380,7 +335,7 @@ def test_an_early_admission_does_not_see_decisions_that_wait_for_their_commit(st
         seen.append(view.get("Pod", "default/p")["spec"].get("nodeName"))
 
     with paused_before_lock(store):
-        PreparedAdmission(admit, cluster)
+        PreparedAdmission(admit, cluster.view)
     assert steps[0].result(TIMEOUT_S)
     assert seen == [None]
 
@@ -393,11 +348,12 @@ def test_requests_share_one_time_limit_if_the_store_cannot_even_be_read(postgres
         tries = []
         event.listen(store.engine, "checkout", lambda *_: tries.append(1))
         with locked(postgres_url, "LOCK streams IN ACCESS EXCLUSIVE MODE"):
-            with cluster.lock:
-                waiting = [threads.submit(cluster.refresh) for _ in range(8)]
-                waiting.append(create(RequestBatcher(cluster, threads), "b"))
-                while len(cluster.lock._queue) < len(waiting):
+            with cluster.lock, cluster.view.lock:
+                waiting = [threads.submit(cluster.view.refresh) for _ in range(8)]
+                requests = RequestBatcher(cluster, threads)
+                waiting += [create(requests, "b", about="b") for _ in range(8)]
+                while len(cluster.view.lock._queue) < 8:
                     time.sleep(0.001)
-            assert [isinstance(each.exception(TIMEOUT_S), StoreLocked) for each in waiting] == [True] * 9
-        assert len(tries) == 1
+            assert [isinstance(each.exception(TIMEOUT_S), StoreLocked) for each in waiting] == [True] * 16
+        assert len(tries) == 2, "one for all readers, and one for all writers"
         assert read(threads, cluster) == (["a"], 0)

@@ -2,15 +2,16 @@
 
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
+from functools import partial
 from itertools import count
 
 import pytest
 from sqlalchemy import event
 
 from ganger.domain import events as ev
-from ganger.domain.errors import PositionConflict, Unfoldable
-from ganger.store.errors import StoreUnavailable
-from ganger.worker import atomic_commit, cycle_worker
+from ganger.domain.errors import AlreadyExists, Unfoldable
+from ganger.worker import cycle_worker
+from ganger.worker.batch import Request
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Limits, Worker
@@ -26,20 +27,18 @@ def gang(name):
 
 
 def overtake_always(cluster, other):
-    """Let `other` change the node before each append of `cluster`, unless it would have to wait for it."""
-    append_all, cpus = cluster.log.append_all, count(100)
+    """Let `other` change the node just before `cluster` locks the log."""
+    begin, cpus = cluster.log.transaction, count(100)
 
-    def overtaken(*arguments, **options):
-        if cluster.log._held is None:
-            other.apply([node("n", cpu=str(next(cpus)))])
-        return append_all(*arguments, **options)
+    def overtaken(*arguments):
+        other.apply([node("n", cpu=str(next(cpus)))])
+        return begin(*arguments)
 
-    cluster.log.append_all = overtaken
+    cluster.log.transaction = overtaken
 
 
 @pytest.mark.parametrize("gangs", ["a", "abc"])
-def test_gangs_are_bound_and_started_although_another_process_is_always_faster(store, gangs, monkeypatch):
-    monkeypatch.setattr(atomic_commit, "LOCKED_WRITES", 1)
+def test_gangs_are_bound_and_started_although_another_process_is_always_faster(store, gangs):
     cluster = open_cluster(store)
     cluster.apply([node("n"), *[each for name in gangs for each in gang(name)]])
     overtake_always(cluster, open_cluster(store))
@@ -49,20 +48,20 @@ def test_gangs_are_bound_and_started_although_another_process_is_always_faster(s
     assert {each.phase for each in cluster.state.pods.values()} == {"Running"}
 
 
-def test_the_log_is_locked_first_only_while_another_process_writes(store, monkeypatch):
-    monkeypatch.setattr(atomic_commit, "LOCKED_WRITES", 2)
+def test_a_request_is_admitted_before_the_lock_and_again_only_if_the_log_has_grown(store):
     cluster, other, was_locked = open_cluster(store), open_cluster(store), []
 
-    def write():
-        was_locked.append(cluster.log._held is not None)
-        if len(was_locked) == 1:
-            other.apply([node("n")])
-            raise PositionConflict("default", expected=0, head=1)
+    def create(name, batch):
+        was_locked.append(store.backend.is_locked("default"))
+        return batch.create(node(name), namespace=None)
 
-    for _ in range(3):
-        cluster.write_in_turn(write)
+    cluster.execute_requests([Request(partial(create, "a"))])
+    assert was_locked == [False]
+    overtake_always(cluster, other)
+    (refused,) = cluster.execute_requests([Request(partial(create, "n"))])
 
-    assert was_locked == [False, True, True, False]
+    assert was_locked == [False, False, True]
+    assert isinstance(refused, AlreadyExists)
 
 
 def test_a_kubelet_that_always_has_work_leaves_the_scheduler_its_turn(sqlite_store):
@@ -143,8 +142,7 @@ def test_a_decision_that_outlasts_the_lock_is_committed_without_it(postgres_stor
 
 
 @pytest.mark.parametrize("statement", range(1, 9))
-def test_a_connection_that_is_lost_under_the_lock_is_an_outage_or_does_no_harm(postgres_store, statement):
-    other = open_cluster(postgres_store)
+def test_a_connection_that_is_lost_under_the_lock_does_no_harm(postgres_store, other, statement):
     other.apply([pod("p")])
     cluster = open_cluster(postgres_store)
     overtake_always(cluster, other)
@@ -153,16 +151,12 @@ def test_a_connection_that_is_lost_under_the_lock_is_an_outage_or_does_no_harm(p
     statements = count(1)
 
     def cut(connection, *_):
-        held = cluster.log._held
-        if held is not None and connection is held.connection and next(statements) == statement:
-            end_connection_of_lock(postgres_store)
+        if connection in postgres_store._shared_by_thread.values() and next(statements) == statement:
+            end_connection_of_lock(other.log.store)
 
     event.listen(postgres_store.engine, "before_cursor_execute", cut)
     changed = [pod(name, labels={"changed": "yes"}) for name in "pq"]
-    try:
-        cluster.apply(changed)
-    except StoreUnavailable:
-        cluster.apply(changed)
+    assert [each.change for each in cluster.apply(changed)] == ["configured"] * 2
 
     assert [each.change for each in open_cluster(postgres_store).apply(changed)] == ["unchanged"] * 2
 
@@ -171,10 +165,10 @@ def test_state_and_listeners_have_the_events_of_other_processes_before_a_locked_
     cluster, other = open_cluster(sqlite_store), open_cluster(sqlite_store)
     heard = []
     cluster.listen(lambda _, events: heard.extend(event.position for event in events))
-    for name in "ab":  # after its first conflict, it locks the log before it writes
+    for name in "ab":
         other.apply([node(f"theirs-{name}")])
         mine = event_for_manifest(node(f"mine-{name}"))
-        cluster.write_in_turn(lambda mine=mine: cluster.append([mine], actor="user"))
+        cluster.append_changes(lambda batch, mine=mine: batch.payloads.append(mine), actor="user", epoch=None)
 
     assert list(cluster.state.node_records) == ["theirs-a", "mine-a", "theirs-b", "mine-b"]
     assert heard == [1, 2, 3, 4]

@@ -4,20 +4,17 @@ import shutil
 import subprocess
 import sys
 from collections import Counter
-from collections.abc import Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any
 
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from ganger.domain.errors import CorruptLog
-from ganger.domain.events.envelope import Draft
 from ganger.domain.kube.times import SECOND
 from ganger.replay.replay import StoredLog, replay
-from ganger.store.append import Appended
+from ganger.store.append import Appended, EventBatch, PendingAppends
 from ganger.store.engine import Store, open_store
 from ganger.store.errors import StoreDamaged, StoreFull, StoreReadOnly, StoreUpgraded
 from ganger.store.leases import acquire, leases_of_streams_with_work
@@ -241,15 +238,15 @@ def test_kubelet_update_is_retried_after_store_failure(
     """A Pod is bound, and then the node cannot report that it runs."""
     _append(sqlite_store, "a", node("n", cpu="2"), pod("p", cpu="1"))
     server = Server(sqlite_store)
-    append = EventLog.append
+    append = PendingAppends.append
 
-    def fail(log: EventLog, drafts: Sequence[Draft], **conditions: Any) -> Appended:
-        if any(draft.type == "PodUpdated" for draft in drafts):
+    def fail(transaction: PendingAppends, batch: EventBatch) -> Appended:
+        if any(draft.type == "PodUpdated" for draft in batch.drafts):
             raise StoreReadOnly("the store is read-only")
-        return append(log, drafts, **conditions)
+        return append(transaction, batch)
 
     with monkeypatch.context() as patch:
-        patch.setattr(EventLog, "append", fail)
+        patch.setattr(PendingAppends, "append", fail)
         _pass_time(10, server)
         assert server.pool.paused.keys() == {"a"}
         assert server.cluster("a").state.pods["default/p"].phase == "Pending"

@@ -9,13 +9,13 @@ from ganger.domain.errors import AlreadyExists, Conflict
 from ganger.domain.events.envelope import decode_line
 from ganger.domain.kube.kinds import NODE
 from ganger.interpreting.admission.admit import update
-from ganger.store.append import EventBatch
 from ganger.store.engine import Store
 from ganger.store.errors import StoreFull, StoreUnavailable
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.requests import RequestBatcher, RequestReply
 from support.objects.build import VIRTUAL_START_US, node, pod
+from support.stores.transactions import count_batches
 
 TIMEOUT_S = 60
 
@@ -46,17 +46,8 @@ def _answers(futures: Sequence[Future[RequestReply]]) -> list[RequestReply | Bas
     return [future.exception(TIMEOUT_S) or future.result() for future in futures]
 
 
-def test_queued_requests_are_committed_in_one_transaction(
-    cluster: Cluster, requests: RequestBatcher, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    transactions = []
-    append_all = cluster.log.append_all
-
-    def counted(batches: Sequence[EventBatch], **conditions: Any) -> Any:
-        transactions.append(len(batches))
-        return append_all(batches, **conditions)
-
-    monkeypatch.setattr(cluster.log, "append_all", counted)
+def test_queued_requests_are_committed_in_one_transaction(cluster: Cluster, requests: RequestBatcher) -> None:
+    transactions = count_batches(cluster.log)
     with cluster.lock:
         futures = [_create(requests, node(f"n{number}")) for number in range(20)]
     shown = [future.result(TIMEOUT_S).shown for future in futures]
@@ -126,7 +117,7 @@ def test_failed_transaction_fails_all_its_requests(
         raise StoreFull("the store x cannot grow")
 
     with monkeypatch.context() as patch:
-        patch.setattr(cluster.log, "append_all", full)
+        patch.setattr(cluster.log, "transaction", full)
         with cluster.lock:
             futures = [_create(requests, node(name)) for name in "ab"]
         assert [type(answer) for answer in _answers(futures)] == [StoreFull, StoreFull]

@@ -131,10 +131,10 @@ class SharedPeriodList:
     def _read_frontier(self) -> _Frontier:
         cluster = self.cluster
         clock, present = cluster.clock.now(), present_time(cluster)  # first, so that no event is missing
-        head = cluster.log.head()
-        final = Moment(head.position, LATEST)
-        if not self._is_complete:
-            final = min(final, max(final_moment(cluster.log, clock), self._frontier.final))
+        settled = None if self._is_complete else max(final_moment(cluster.log, clock), self._frontier.final)
+        head = cluster.log.head()  # last, so that it has all events that are final
+        end = Moment(head.position, LATEST)
+        final = end if settled is None else min(end, settled)
         return _Frontier(head.position, max(present, head.at), final)
 
     def _watch_waits(self, roster: JobRoster) -> None:

@@ -19,12 +19,15 @@ LOOK_AHEAD_US: Final = 2 * BURST_US + max(MAX_PAUSE_US, HINDSIGHT_US)
 
 
 def final_moment(log: EventLog, now: int) -> Moment:
-    """Return the moment up to which periods are final, if the log has all events before the time `now`.
+    """Return the moment up to which periods are final at the time `now`, which must have passed.
 
     A period is final if neither its position nor its time is after that moment. Time alone can begin one,
     which then has the position of the last event before it. So further periods can follow at that position.
     While a recorder reads a cluster for the first time, nothing of that read is final.
     """
+    # An event gets its time while the log is locked. So only an open write can add one before `now`.
+    if log.store.has_open_write(log.stream):
+        now = min(now, log.head().at)
     settled = now - LOOK_AHEAD_US - 1
     if (reads_since := RecordedLists(log).start_at(now)) is not None:
         settled = min(settled, reads_since - 1)

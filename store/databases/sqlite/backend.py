@@ -216,6 +216,24 @@ class SQLite:
     def lock_stream(self, connection: Connection, name: str) -> StreamRow:
         return appending.stream_row_of(connection, name)  # BEGIN IMMEDIATE has locked the file already
 
+    def is_locked(self, name: str) -> bool:
+        """The lock is that of the whole file. Only a try to take it shows it, which writes nothing."""
+        with self.engine.connect() as connection:
+            driver = driver_of(connection)
+            try:
+                driver.executescript(
+                    "PRAGMA query_only = 0; PRAGMA busy_timeout = 0; BEGIN IMMEDIATE; ROLLBACK"
+                )
+            except sqlite3.OperationalError as error:
+                code = error.sqlite_errorcode & 0xFF
+                if code not in (sqlite3.SQLITE_BUSY, sqlite3.SQLITE_READONLY):
+                    raise
+                return code == sqlite3.SQLITE_BUSY  # a user who may not write the file cannot find out
+            finally:
+                driver.execute(f"PRAGMA query_only = {self._read_only}")
+                driver.execute(f"PRAGMA busy_timeout = {round(self.lock_timeout_s * 1000)}")
+        return False
+
     def object_ids_by_subject(
         self, connection: Connection, stream_id: int, subjects: Sequence[str]
     ) -> dict[str, int]:

@@ -1,4 +1,4 @@
-"""Two busy servers lend their locks all the time, on a store that pauses and fails. The log is the judge."""
+"""Two busy servers read and write all the time, on a store that pauses and fails. The log is the judge."""
 
 import random
 import threading
@@ -13,8 +13,9 @@ from ganger.domain.events import PodAdded
 from ganger.domain.reducer import fold
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.state.state import State
-from ganger.store.errors import ConnectionLost, StoreLocked
-from ganger.worker import folded_log, lending_lock, lending_log
+from ganger.store.errors import ConnectionLost, RolledBack, StoreLocked
+from ganger.worker import folded_log
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import SERVER_LIMITS, Worker
@@ -27,11 +28,7 @@ REQUESTS_PER_CLIENT = 15
 
 
 @pytest.fixture(autouse=True)
-def _always_lend(monkeypatch):
-    monkeypatch.setattr(lending_log, "LEND_AFTER_S", 0)
-    monkeypatch.setattr(lending_log, "LEND_LATE_S", 0.003)
-    monkeypatch.setattr(lending_log, "TAKE_BACK_S", 0.02)
-    monkeypatch.setattr(lending_lock, "_POLL_S", 0.002)
+def _save_snapshots_often(monkeypatch):
     monkeypatch.setattr(folded_log, "SNAPSHOT_EVERY", 20)
     monkeypatch.setattr(folded_log, "CACHE_WAIT_S", 0.01)
 
@@ -41,7 +38,9 @@ class Server:
 
     def __init__(self, store, threads, dice):
         self.cluster = Cluster.open(store, "default", clock=SystemClock())
-        self.cluster.is_served = True
+        self.view = ClusterView.of_log(self.cluster.log, clock=self.cluster.clock)
+        self.view.load()
+        self.cluster.is_served = self.view.is_served = True
         self.requests = RequestBatcher(self.cluster, threads)
         self.heard, self.reads, self.answers = [], set(), {}
         self.cluster.listen(lambda _state, events: self.heard.extend(events))
@@ -63,17 +62,17 @@ class Server:
         return self.requests.submit(admit)
 
     def read(self):
-        with self.cluster.lock:
-            self.cluster.refresh()
+        with self.view.lock:
+            self.view.refresh()
             if self._dice.random() < 0.02:
-                time.sleep(1.5 * lending_log.TAKE_BACK_S)
-            self.reads.add((self.cluster.state.position, encode_state(self.cluster.state)))
-            return self.cluster.state.position
+                time.sleep(0.03)
+            self.reads.add((self.view.state.position, encode_state(self.view.state)))
+            return self.view.state.position
 
     def work(self):
         """Do as the pool does: after an error, a new worker continues."""
         self._worker = self._worker or Worker(self.cluster, limits=SERVER_LIMITS)
-        with suppress(StoreLocked, ConnectionLost):
+        with suppress(StoreLocked, ConnectionLost, RolledBack):
             return self._worker.step()
         self._worker.close()
         self._worker = None
@@ -81,7 +80,7 @@ class Server:
 
 
 def make_unreliable(backend, dice):
-    begin, write_at_once = backend.write_transaction, backend.write_if_head_unchanged
+    begin = backend.write_transaction
 
     def pause_or_fail(error):
         time.sleep(dice.choice([0, 0, 0.002, 0.008]))
@@ -96,13 +95,7 @@ def make_unreliable(backend, dice):
             pause_or_fail(ConnectionLost)
         pause_or_fail(ConnectionLost)
 
-    def single_statement(rows):
-        pause_or_fail(ConnectionLost)
-        is_written = write_at_once(rows)
-        pause_or_fail(ConnectionLost)
-        return is_written
-
-    backend.write_transaction, backend.write_if_head_unchanged = transaction, single_statement
+    backend.write_transaction = transaction
 
 
 def facts_of(events):
@@ -138,6 +131,7 @@ def test_clients_readers_and_listeners_get_what_the_log_has(store):
         while one.work():
             pass
         assert one.read() == other.read()
+        other.cluster.refresh()
 
     events = one.cluster.read_all_events()
     states = states_after_batches(one.cluster, events)
@@ -150,7 +144,7 @@ def test_clients_readers_and_listeners_get_what_the_log_has(store):
             if isinstance(answer, ConnectionLost):  # it says that the change may have been made
                 assert len(logged) <= 1
             elif isinstance(answer, Exception):
-                assert (type(answer), logged) == (StoreLocked, [])
+                assert (isinstance(answer, StoreLocked | RolledBack), logged) == (True, [])
             else:
                 assert logged == [answer.shown["metadata"]["resourceVersion"]]
     assert sum(each.phase == "Running" for each in one.cluster.state.pods.values()) == CPUS
