@@ -1,4 +1,4 @@
-"""While a write is open, a server answers with what is committed, and calls nothing final that it may change."""
+"""While a write is open, a server answers with what is committed, and calls nothing final too early."""
 
 import threading
 from concurrent.futures import ThreadPoolExecutor

@@ -355,7 +355,7 @@ def test_open_loads_snapshot_and_folds_only_later_events(
         read.extend(found)
         return whole(state, found)
 
-    monkeypatch.setattr(current_state, "fold", fold)
+    monkeypatch.setattr(folded_log, "fold", fold)
     again = Cluster.open(shared_store, filled.log.stream, clock=clock)
     assert [event.position for event in read] == [4, 5]
     assert encode_state(again.state) == encode_state(filled.state)

@@ -72,7 +72,7 @@ def test_lease_epoch_reissued_after_restore_fences_off_old_holder(store: Store, 
 
 def test_restore_expires_open_watch_and_new_watch_follows_new_log(store: Store, location: str) -> None:
     clusters = Clusters(store, "default", clock=SystemClock, work=False)
-    cluster = clusters.open("default").cluster
+    cluster = clusters.open("default").requests.cluster
 
     async def run() -> None:
         until = asyncio.get_running_loop().time() + 30
