@@ -19,7 +19,7 @@ ROUTES = ("log?type=GroupAttempted", "attempts?outcome=unschedulable", "rejectio
 @pytest.fixture(autouse=True)
 def rejected(api):
     """Return the positions at which a tree was rejected, an hour apart. A single Pod is rejected, too."""
-    cluster = api.served.cluster
+    cluster = api.served.requests.cluster
     cluster.apply([composite("tree", 2), pod("single", gpu=99, namespace="lab")])
     for child in ("left", "right"):
         cluster.apply(

@@ -19,7 +19,7 @@ def _wait(api, seconds):
 @pytest.fixture
 def waited(api: Api) -> Api:
     """120 Pods come at once. Three attempts end alike, a fourth differs, and the fifth binds them."""
-    cluster = api.served.cluster
+    cluster = api.served.requests.cluster
     holders = [pod(f"zz{each}", cpu="1", node="n1", namespace="other") for each in range(3)]
     cluster.apply([node("n1", cpu="120", pods=200), *holders])
     cluster.apply([group("big", 120), *(pod(f"big-{each}", cpu="1", group="big") for each in range(120))])
@@ -99,7 +99,7 @@ def test_position_bounds_select_exactly_among_events_with_one_timestamp(waited):
 
 @pytest.mark.slow
 def test_a_gang_that_was_preempted_twenty_times_has_a_short_story(api):
-    cluster = api.served.cluster
+    cluster = api.served.requests.cluster
     high = {
         "apiVersion": "scheduling.k8s.io/v1",
         "kind": "PriorityClass",

@@ -60,7 +60,7 @@ def test_gang_with_huge_requests_is_stuck(api, resource, amount):
 
 @pytest.mark.slow
 def test_policy_gpu_reserves_nodes_beside_a_hugely_overcommitted_node(api):
-    cluster = api.served.cluster
+    cluster = api.served.requests.cluster
     cluster.configure(yaml.safe_load((REPO / "examples/policy-gpu.yaml").read_text()))
     huge = _with_amount(pod("huge", gpu=1, node="n"), FIELDS["requests"], "1e30")
     cluster.apply([node("n", gpu=8), node("m", gpu=8), huge])

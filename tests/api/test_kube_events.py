@@ -70,7 +70,7 @@ def test_event_list_filters_by_namespace_selectors_and_position(
 def test_event_list_has_kind_api_version_and_resource_version(told: Api) -> None:
     body = told.get(NEWER)
     assert (body["kind"], body["apiVersion"]) == ("EventList", "events.k8s.io/v1")
-    assert body["metadata"] == {"resourceVersion": str(told.served.cluster.state.position)}
+    assert body["metadata"] == {"resourceVersion": str(told.served.log.head().position)}
 
 
 def test_paginated_event_list_is_a_consistent_snapshot(told: Api) -> None:
@@ -95,7 +95,7 @@ def test_event_can_be_fetched_by_name_in_both_api_groups(told: Api) -> None:
 
 def test_hour_old_events_leave_the_list_but_can_be_selected_by_pod(told: Api) -> None:
     before = told.get(f"{EVENTS}?fieldSelector=involvedObject.name%3Da")["items"]
-    position = told.served.cluster.state.position
+    position = told.served.log.head().position
     told.clock.advance_to(told.clock.now() + 3600 * SECOND)
     assert told.get(EVENTS)["items"] == []
     assert told.get(f"{EVENTS}?fieldSelector=involvedObject.name%3Da")["items"] == before
@@ -238,7 +238,7 @@ def test_system_priority_class_cannot_be_deleted_recreated_or_revalued(api: Api)
     assert api.refused("PUT", path, json=shown | {"value": 1})[:2] == (422, "Invalid")
     assert api.refused("POST", CLASSES, json=shown)[:2] == (409, "AlreadyExists")
     assert api.client.put(path, json=shown).json() == shown
-    assert api.served.cluster.state.position == 1
+    assert api.served.log.head().position == 1
 
 
 def test_description_of_a_system_priority_class_can_be_updated(api: Api) -> None:

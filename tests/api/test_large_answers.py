@@ -128,7 +128,7 @@ def test_event_that_changes_many_large_objects_is_read_in_pages(large, monkeypat
     whole = ChangeReader(cluster, 0).read(999)
     _shrink_pages(monkeypatch)
     reader, pages = ChangeReader(cluster, 0), []
-    while reader.position < cluster.position:
+    while reader.position < cluster.log.head().position:
         pages.append(reader.read(999))
         returned = list(chain(*pages))
         assert all(each.position > reader.position for each in whole[len(returned) :])

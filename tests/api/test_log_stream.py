@@ -39,7 +39,7 @@ async def _positions(frames: AsyncIterator[bytes], count: int) -> list[int]:
 def test_log_stream_sends_stored_events_then_new_ones_until_shutdown(store: Store) -> None:
     clusters = Clusters(store, "default", clock=SystemClock, work=False)
     served = clusters.open("default")
-    cluster = served.cluster
+    cluster = served.requests.cluster
 
     async def run() -> None:
         cluster.apply([node("n1"), node("n2")])
@@ -110,7 +110,7 @@ def test_log_pages_filtered_by_type_have_each_matching_event_once(
 
 
 def test_stream_filtered_by_type_sends_only_events_of_that_type(api: Api) -> None:
-    cluster = api.served.cluster
+    cluster = api.served.requests.cluster
     api.post(NODES, node("a"))
 
     async def run() -> None:

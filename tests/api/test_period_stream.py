@@ -146,7 +146,7 @@ def test_damaged_event_ends_the_stream_and_is_named(api, follow):
     cluster, damaged = api.served.cluster, []
 
     def damage():
-        damaged.append(cluster.position + 1)
+        damaged.append(cluster.log.head().position + 1)
         submit(api, "late")
         wait(api)
         with cluster.log.store.write_transaction() as connection:
@@ -168,7 +168,7 @@ def test_prune_past_a_follower_ends_its_stream_and_its_cursor(api, follow):
         submit(api, "late")
         submit(api, "later")
         wait(api)
-        prune(api.served.cluster, api.served.cluster.position - 1)
+        prune(api.served.cluster, api.served.log.head().position - 1)
 
     events = follow("", overtake)
     assert "late" not in str(brief(items_of(events)))

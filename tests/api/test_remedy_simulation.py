@@ -33,7 +33,7 @@ def at(api: Api) -> int:
         ends = {"ganger.dev/run-seconds": "10800"}
         api.post(PODS, *(pod(f"{name}-{each}", gpu=4, group=name, annotations=ends) for each in "ab"))
         Worker(api.served.requests.cluster).advance(api.clock, api.clock.now() + 1800 * SECOND)
-        positions.append(api.served.cluster.position)
+        positions.append(api.served.log.head().position)
     api.settle()
     return positions[1]
 
@@ -94,7 +94,7 @@ def test_simulated_extra_node_goes_to_the_job_ahead_in_the_queue(api: Api, at: i
 )
 @pytest.mark.parametrize("past", [False, True], ids=["now", "past"])
 def test_remedies_in_an_observed_cluster_can_be_simulated(api: Api, name: str, past: bool) -> None:
-    cluster = api.served.cluster
+    cluster = api.served.requests.cluster
     with open_file_source(CLUSTERS / f"{name}.json", name, ReadTally()) as source:
         write_sources_to_log(cluster, api.clock, [source])
     pages: list[str] = []

@@ -64,7 +64,9 @@ def wait(api, seconds):
 
 
 def add_event(api):
-    api.served.requests.cluster.apply([node("n2", labels={"owner": f"team-{api.served.cluster.position}"})])
+    api.served.requests.cluster.apply(
+        [node("n2", labels={"owner": f"team-{api.served.log.head().position}"})]
+    )
 
 
 def while_request_waits(api, monkeypatch, act):
@@ -87,7 +89,7 @@ def test_deadline_gives_a_partial_answer_and_asking_again_the_whole(api, held):
         "step": "last things",
         "done": 1,
         "total": 2,
-        "asked": api.served.cluster.position,
+        "asked": api.served.log.head().position,
     }
 
     wait(api, 30)
@@ -144,7 +146,7 @@ def test_request_that_joins_an_older_search_waits_for_a_search_of_its_own_moment
     add_event(api)
     while_request_waits(api, monkeypatch, held.finish)
     answer = ask(api, user="bob", deadline=50)
-    assert (answer["until"]["position"], answer["unexamined"]) == (api.served.cluster.position, [])
+    assert (answer["until"]["position"], answer["unexamined"]) == (api.served.log.head().position, [])
 
 
 @pytest.mark.slow
@@ -217,7 +219,7 @@ def test_shutdown_ends_the_search_and_its_waiting_request(api, held, monkeypatch
 
 
 def test_restore_of_the_store_ends_the_search_of_the_lost_events(api, held, sqlite_path):
-    position = api.served.cluster.position
+    position = api.served.log.head().position
     with backed_up(str(sqlite_path)) as restore:
         add_event(api)
         asked = start(api, held)["progress"]["asked"]
@@ -230,7 +232,7 @@ def test_restore_of_the_store_ends_the_search_of_the_lost_events(api, held, sqli
 
 def test_period_that_damage_ends_early_is_not_searched_again_and_again(api, held, monkeypatch):
     cluster = api.served.cluster
-    query = f"until={cluster.position}"
+    query = f"until={cluster.log.head().position}"
     monkeypatch.setattr(cluster, "last_readable_state", lambda position: cluster.state_at(position - 1))
     asked = start(api, held, query)["progress"]["asked"]
     add_event(api)
@@ -241,7 +243,7 @@ def test_period_that_damage_ends_early_is_not_searched_again_and_again(api, held
 
 def test_prune_during_a_search_is_named(api, held):
     start(api, held)
-    prune(api.served.cluster, api.served.cluster.position - 1)
+    prune(api.served.cluster, api.served.log.head().position - 1)
     held.finish()
     assert "were pruned" in " ".join(ask(api)["unexamined"])
 

@@ -109,7 +109,7 @@ def test_checkpoints_keep_the_stop_and_forget_pods_that_ended_normally(preempted
         pass_minutes(preempted, 1)
         for name in names:
             delete_pod(preempted, name)
-    cluster = preempted.served.cluster
+    cluster = preempted.served.requests.cluster
     tracker = JobTracker(cluster, State())
     for position in range(1, cluster.position + 1):
         tracker = JobTracker(cluster, tracker.state, tracker.serialize_checkpoint())

@@ -26,7 +26,7 @@ def test_timeline_samples_resource_use_and_job_counts_at_even_steps(moved: Api) 
     assert found["stepSeconds"] == 5
     assert [each["time"][17:19] for each in found["moments"]] == ["00", "05", "10"]
     last = found["moments"][-1]
-    assert last["position"] == moved.served.cluster.state.position
+    assert last["position"] == moved.served.log.head().position
     assert last["resources"]["nvidia.com/gpu"] == {"allocatable": 8, "inUse": 6, "waiting": 4}
     assert last["resources"]["cpu"]["inUse"] == 500
     assert last["resources"]["memory"]["inUse"] == 1 << 30

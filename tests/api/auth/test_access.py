@@ -54,7 +54,7 @@ def test_every_route_needs_a_valid_token(api: Api, tmp_path: Path, headers: dict
 
 def test_403_is_identical_for_present_deleted_and_unknown_objects(api: Api, tmp_path: Path) -> None:
     api.post(PODS, pod("gone"), pod("present"))
-    before = api.served.cluster.position
+    before = api.served.log.head().position
     api.client.delete(f"{PODS}/gone").raise_for_status()
     require_tokens(api, tmp_path, ada={"namespaces": ["default"]}, bob={"namespaces": ["b"]})
     own = f"{GANGER_V1}/namespaces/default/po/NAME"
@@ -91,7 +91,7 @@ def test_tenant_gets_403_on_routes_of_other_namespaces_and_clusters(api: Api, tm
 def test_write_with_another_namespace_in_its_body_returns_400(api: Api, tmp_path: Path) -> None:
     api.post(PODS, pod("a"))
     require_tokens(api, tmp_path, ada={"namespaces": ["default"], "write": True})
-    moved, before = pod("a") | {"metadata": {"name": "a", "namespace": "b"}}, api.served.cluster.position
+    moved, before = pod("a") | {"metadata": {"name": "a", "namespace": "b"}}, api.served.log.head().position
     for method, path, form in [
         ("POST", "", "json"),
         ("PUT", "/a", "json"),
@@ -99,7 +99,7 @@ def test_write_with_another_namespace_in_its_body_returns_400(api: Api, tmp_path
     ]:
         headers = bearer("ada") | {"Content-Type": f"application/{form}"}
         assert api.refused(method, PODS + path, json=moved, headers=headers)[0] == 400
-    assert api.served.cluster.position == before
+    assert api.served.log.head().position == before
 
 
 @pytest.mark.slow(one_in=3)

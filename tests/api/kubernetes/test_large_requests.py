@@ -116,7 +116,7 @@ def test_large_objects_and_patches_are_validated_before_the_lock(api: Api, error
 
 
 def test_a_prepared_admission_is_repeated_only_if_what_it_read_has_changed(api: Api) -> None:
-    cluster = api.served.cluster
+    cluster = api.served.requests.cluster
     batch = cluster.new_batch()
     prepared = PreparedAdmission(batch.admission_of_new_object(pod("p"), namespace=None), cluster)
     admitted = prepared(batch)
@@ -128,7 +128,7 @@ def test_a_prepared_admission_is_repeated_only_if_what_it_read_has_changed(api: 
 
 
 def test_a_prepared_refusal_ends_with_its_reason(api: Api) -> None:
-    cluster = api.served.cluster
+    cluster = api.served.requests.cluster
     batch = cluster.new_batch()
     admission = batch.admission_of_new_object(pod_with(priorityClassName="high"), namespace=None)
     prepared = PreparedAdmission(admission, cluster)

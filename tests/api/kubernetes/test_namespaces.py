@@ -66,7 +66,7 @@ def test_a_deleted_namespace_refuses_new_objects_and_goes_after_its_own(team: Ap
     assert team.refused("POST", f"{TEAM}/pods", json=pod("late", namespace="team"))[:2] == (403, "Forbidden")
     team.settle()
 
-    cluster = team.served.cluster
+    cluster = team.served.requests.cluster
     left = [each for kind in KINDS if kind.namespaced for each in cluster.list_objects(kind)]
     assert [each["metadata"]["name"] for each in left] == ["other"]
     assert names(team, NAMESPACES) == ["default"]

@@ -104,7 +104,7 @@ def test_status_patch_merges_conditions_and_ignores_metadata(bound: Api) -> None
     patched = _patch(bound, f"{PODS}/p/status", STRATEGIC_MERGE_PATCH, patch)
     assert "labels" not in patched["metadata"]
     assert patched["status"]["conditions"] == [ready, *before["status"]["conditions"]]
-    stored = bound.served.cluster.new_batch().get("Pod", "default/p")
+    stored = bound.served.requests.cluster.new_batch().get("Pod", "default/p")
     assert stored is not None
     assert stored["status"]["conditions"] == [ready]
 

@@ -45,7 +45,7 @@ def test_an_update_does_not_store_ready(api: Api, path: str) -> None:
     answer = api.client.put(f"{PODS}/{path}", json=shown).json()
 
     assert readiness(answer) == ["True"]
-    cluster = api.served.cluster
+    cluster = api.served.requests.cluster
     stored = json.dumps(cluster.manifest_at(cluster.state.pods["default/p"].manifest))
     assert "changed" in stored
     assert "Ready" not in stored

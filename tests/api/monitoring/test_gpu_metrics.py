@@ -84,7 +84,7 @@ def test_metrics_port_sums_gpus_over_all_namespaces_by_default(busy):
 @pytest.mark.parametrize("cause", ["pruned", "too many events"])
 def test_after_skipped_events_gpu_gauges_are_right_and_waits_still_count(busy, monkeypatch, cause):
     _, waits = _scrape(busy.client)
-    cluster = busy.served.cluster
+    cluster = busy.served.requests.cluster
     _let_the_gang_start(busy)
     cluster.apply([node("last")])
     if cause == "pruned":

@@ -16,7 +16,7 @@ def text_of(api, position):
 
 
 def test_fields_are_compared_with_the_version_before_of_the_same_object(api):
-    cluster = api.served.cluster
+    cluster = api.served.requests.cluster
     cluster.apply([node("n1", labels={"pool": "a"}), node("n2", labels={"pool": "x"})])
     cluster.apply([node("n1", labels={"pool": "b"})])
     cluster.delete([(NODE, "n1")], grace=0)

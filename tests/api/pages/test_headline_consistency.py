@@ -68,7 +68,7 @@ def test_event_message_has_the_same_redacted_cause_as_tenant_headline(api: Api) 
 
 
 def test_preemptor_page_shows_no_placement_exists_until_victims_end(api: Api) -> None:
-    cluster = api.served.cluster
+    cluster = api.served.requests.cluster
     cluster.apply([priority_class("high", 100), node("n0", gpu=8), pod("cheap", gpu=8, node="n0")])
     cluster.apply([pod("urgent", gpu=8, priorityClassName="high")])
     api.settle()

@@ -20,7 +20,7 @@ def _story(api: Api) -> str:
 
 
 def test_repeated_attempt_links_the_attempt_that_has_its_findings(api: Api) -> None:
-    cluster = api.served.cluster
+    cluster = api.served.requests.cluster
     cluster.apply([node("n1", cpu="1"), group("g", 1), pod("a", cpu="2", group="g")])
     api.settle()
     cluster.apply([node("n2", cpu="2")])
@@ -35,7 +35,7 @@ def test_repeated_attempt_links_the_attempt_that_has_its_findings(api: Api) -> N
 
 
 def test_story_links_the_changes_that_it_blames(api: Api) -> None:
-    cluster = api.served.cluster
+    cluster = api.served.requests.cluster
     cluster.apply([node("n1", cpu="1"), node("n2", cpu="1")])
     api.clock.advance_to(api.clock.now() + HOUR)
     cluster.apply([node(name, cpu="1", unschedulable=True) for name in ("n1", "n2")])
@@ -46,7 +46,7 @@ def test_story_links_the_changes_that_it_blames(api: Api) -> None:
 
 
 def test_story_links_a_job_in_its_way_that_it_names_without_the_namespace(api: Api) -> None:
-    cluster = api.served.cluster
+    cluster = api.served.requests.cluster
     cluster.apply([node("n1", cpu="1"), pod("early", cpu="1", node="n1")])
     cluster.apply([group("g", 1), pod("a", cpu="1", group="g")])
     api.settle()

@@ -56,7 +56,7 @@ def test_past_page_ends_with_the_whole_batch_of_its_moment(api):
 def test_tenant_sees_only_own_events_and_effects(api, tmp_path):
     require_tokens(api, tmp_path, ada={"namespaces": ["default"]})
     simulate(api)
-    cluster = api.served.cluster
+    cluster = api.served.requests.cluster
     cluster.apply(
         [each for name in "abcde" for each in group_with_pods(f"zz{name}", 1, [900], namespace="zzteam")]
     )
@@ -90,7 +90,7 @@ def test_event_leads_to_its_neighbours_and_to_its_step(api):
 
 
 def test_manifest_is_that_of_the_moment_of_the_page(api):
-    cluster = api.served.cluster
+    cluster = api.served.requests.cluster
     cluster.apply([node("n", labels={"pool": "old"})])
     cluster.apply([node("n", labels={"pool": "new"})])
     assert "pool: new" in Page(api.client.get("/ui/nodes/n").text).text
@@ -101,7 +101,7 @@ def test_manifest_is_that_of_the_moment_of_the_page(api):
 
 def test_manifests_of_a_job_and_its_workload_are_those_of_the_cluster(api):
     dump = REPO / "examples/clusters/kueue-lent.json"
-    cluster = api.served.cluster
+    cluster = api.served.requests.cluster
     with open_file_source(dump, dump.name, ReadTally()) as source:
         write_sources_to_log(cluster, cluster.clock, [source])
     for kind, plural in (("Job", "jobs"), ("Workload", "podgroups"), ("LocalQueue", "localqueues")):

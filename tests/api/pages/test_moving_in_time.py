@@ -81,7 +81,7 @@ def test_each_way_to_another_time_keeps_the_filters(week, path):
     assert sorted(past.form) == sorted((filters | {"at": NOW}).items())
     assert (urlsplit(past.links["now"]).path, query_of(past.links["now"])) == (path, filters)
     end = Controls(week.client.get(past.links["now"]).text).links["Show the end of the log"]
-    assert query_of(end) == filters | {"at": str(week.served.cluster.position)}
+    assert query_of(end) == filters | {"at": str(week.served.log.head().position)}
 
 
 def test_a_time_in_the_history_keeps_the_level(week):
@@ -213,7 +213,7 @@ def test_no_creation_is_named_for_an_object_that_never_existed(week, at):
 
 def test_a_pruned_log_has_an_object_only_from_its_start(week):
     week.post(NODES, node("new"), node("newer"))
-    prune(week.served.cluster, week.served.cluster.position)
+    prune(week.served.cluster, week.served.log.head().position)
     html = week.client.get(GANG, params={"at": "2026-01-07"}).text
     assert "created on 6 Jan 2026 09:30:20 UTC, but the log has it only from 8 Jan 2026" in Page(html).text
     assert week.client.get(Controls(html).links["Show its first moment"]).status_code == 200

@@ -113,7 +113,7 @@ def test_node_shows_not_ready_and_free_as_upper_bound_if_pods_are_unread(
 
 
 def test_a_node_shows_its_labels_of_that_time_as_links_to_the_nodes_with_them(mixed: Api) -> None:
-    before = mixed.served.cluster.state.position
+    before = mixed.served.log.head().position
     mixed.served.requests.cluster.apply([node("n2", gpu=6, labels={"zone": "b"})])
     now = Page(mixed.client.get("/ui/nodes/n2").text)
     assert _names(mixed, next(link for link in now.links if "zone" in link)) == ["n2"]

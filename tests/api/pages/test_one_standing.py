@@ -95,7 +95,7 @@ def loses_its_pods(api):
     ],
 )
 def test_every_answer_has_the_state_of_the_life(api, happens, state):
-    cluster = api.served.cluster
+    cluster = api.served.requests.cluster
     apply(api, node("n", cpu="2"), group("g", 2), member("a"), member("b"))
     happens(api)
     waits = state == "waiting"
@@ -134,7 +134,7 @@ def test_the_table_calls_only_a_gang_with_its_minimum_scheduled(api):
 
 
 def test_the_page_of_a_gang_has_nothing_of_another_gang_with_its_name(api):
-    cluster = api.served.cluster
+    cluster = api.served.requests.cluster
     apply(api, node("n", cpu="1"), pod("holder", cpu="1"))
     apply(api, group("g", 1), member("a"), seconds=3600)
     first = cluster.position
@@ -183,7 +183,7 @@ def test_a_gang_is_idle_between_its_success_and_a_second_round(api):
 
 def test_the_figures_and_the_chart_of_a_page_are_those_of_the_life(api):
     def check(*figures):
-        cluster = api.served.cluster
+        cluster = api.served.requests.cluster
         apply(api, node(f"elsewhere{cluster.position}", cpu="0"), seconds=0)
         life = build_story_page(Excerpt(cluster, GANG)).life
         text = Page(api.client.get(PAGE).raise_for_status().text).text

@@ -90,7 +90,7 @@ def test_waiting_gang_page_shows_size_wait_time_and_competing_jobs(waiting: Api)
 
 @pytest.mark.slow
 def test_gantt_chart_shows_the_whole_wait_even_at_a_past_position(waiting: Api) -> None:
-    during = waiting.served.cluster.position
+    during = waiting.served.log.head().position
     _end_pods(waiting, early="Succeeded", late="Succeeded")
     whole = {"g": "waited for 5h", "early": "ran for 6h", "late": "ran for 3h"}
     assert _bars(waiting, f"{GANG}?at={during}") == _bars(waiting) == whole
@@ -160,7 +160,7 @@ def test_page_warns_when_the_log_has_had_no_event_for_days(waiting: Api) -> None
     assert said not in _text(waiting)
     _advance_hours(waiting, 48)
     assert said in _text(waiting)
-    assert said not in _text(waiting, f"{GANG}?at={waiting.served.cluster.position}")
+    assert said not in _text(waiting, f"{GANG}?at={waiting.served.log.head().position}")
 
 
 @pytest.mark.slow
@@ -178,5 +178,5 @@ def test_node_map_notes_that_it_is_newer_than_the_last_attempt(api: Api) -> None
     assert told["findings"][0]["summary"].startswith(
         "it needs 4 nodes with 8 nvidia.com/gpu free, and only 3"
     )
-    assert f"as of position {api.served.cluster.position}; its last attempt was at position" in text
+    assert f"as of position {api.served.log.head().position}; its last attempt was at position" in text
     assert "The nodes can take 3." in text

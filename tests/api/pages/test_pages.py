@@ -399,11 +399,11 @@ def test_decisions_page_lists_an_attempt_with_a_link_to_its_position(rejected: A
 def test_findings_that_many_decisions_share_are_read_once(
     rejected: Api, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    cluster = rejected.served.cluster
+    cluster = rejected.served.requests.cluster
     cluster.append([SchedulerConfigured(retry="byClock")], actor="test")
     Worker(cluster).advance(rejected.clock, rejected.clock.now() + 60 * SECOND)
-    event = Mock(side_effect=cluster.event)
-    monkeypatch.setattr(cluster, "event", event)
+    event = Mock(side_effect=rejected.served.cluster.event)
+    monkeypatch.setattr(rejected.served.cluster, "event", event)
 
     page = _page(rejected, "/ui/decisions")
 

@@ -23,7 +23,7 @@ VIEWS = (
 def submit_gang_after(api, tmp_path, change):
     require_tokens(api, tmp_path, ada={"namespaces": ["lab"]}, root={"namespaces": ["*"]})
     gang = [group("nightly", 1, namespace="lab"), pod("nightly-0", namespace="lab", gpu=8, group="nightly")]
-    cluster = api.served.cluster
+    cluster = api.served.requests.cluster
     for manifests in ([node("n1", gpu=8)], change, gang):
         cluster.apply(manifests, actor="user:mei")
         Worker(cluster).advance(api.clock, api.clock.now() + 3600 * SECOND)

@@ -49,7 +49,11 @@ def test_tenant_gets_its_own_findings_without_names_of_other_tenants(api, tmp_pa
     (job, _, namespace), objects = CASES[name]["ask"], report(name)
     _serve(api, tmp_path, [*objects, *_other_tenant_copy(objects, namespace)], namespace)
     path = f"/namespaces/{namespace}/{job.replace('/', 's/')}"
-    urls = (f"{GANGER_V1}{path}/why", f"{GANGER_V1}{path}/why?at={api.served.cluster.position}", f"/ui{path}")
+    urls = (
+        f"{GANGER_V1}{path}/why",
+        f"{GANGER_V1}{path}/why?at={api.served.log.head().position}",
+        f"/ui{path}",
+    )
     for url in (*urls, f"{GANGER_V1}/log?limit=1000", f"{GANGER_V1}/queue", "/ui", "/ui/find?object=tun"):
         reply = api.client.get(url, headers=READER)
         assert reply.status_code == 200, (url, reply.text)

@@ -83,7 +83,7 @@ def _path_parts(subject: str) -> tuple[str, bool, str]:
 
 def _paths(api: Api, route: str, subjects: Sequence[str]) -> set[str]:
     if "{position}" in route:
-        return {route.format(position=each + 1) for each in range(api.served.cluster.position)}
+        return {route.format(position=each + 1) for each in range(api.served.log.head().position)}
     fitting = [
         (plural, name)
         for plural, namespaced, name in map(_path_parts, subjects)
@@ -173,7 +173,7 @@ def test_observed_cluster_routes_and_pages_leak_no_other_tenant_name(
     api: Api, tmp_path: Path, system: str
 ) -> None:
     observe(api, tmp_path, system)
-    past = api.served.cluster.position * 3 // 4
+    past = api.served.log.head().position * 3 // 4
     assert _filtered_routes(api, past) >= {"history", "log", "why"}
     assert _filtered_pages(api, past) >= {"/ui/pods", "/ui/nodes/n1"}
 
@@ -186,7 +186,7 @@ def test_no_page_of_an_event_leaks_names_of_another_tenant(api: Api, tmp_path: P
     else:
         observe(api, tmp_path, system)
     secrets = secrets_of(api)
-    urls = [f"/ui/log/{each + 1}" for each in range(api.served.cluster.position)]
+    urls = [f"/ui/log/{each + 1}" for each in range(api.served.log.head().position)]
     pages = [_request_no_leak(api, secrets, "GET", url).raise_for_status().text for url in urls]
     assert {"that you may not see" in page for page in pages} == {True, False}
     assert any(secrets.search(api.client.get(url, headers=ADMIN).text) for url in urls)
@@ -219,7 +219,7 @@ def test_other_tenants_volume_name_stays_hidden_from_creation_to_deletion(api: A
     ):
         api.served.requests.cluster.apply(manifests)
         api.settle()
-    past = api.served.cluster.position
+    past = api.served.log.head().position
     assert "other namespaces have claimed 1 volume" in str(api.get(f"{OURS}/pods/p/why", **READER))
     for kind, key in (("pod", f"{THEIRS}/zzuser"), ("pvc", f"{THEIRS}/zzdata"), ("pv", "zzdisk")):
         api.served.requests.cluster.delete([(kind_named(kind), key)], grace=0)
@@ -299,8 +299,8 @@ def test_other_tenants_custom_resource_names_and_topology_keys_are_hidden(api: A
         each["spec"]["containers"][0]["resources"] = {"limits": {"zzcorp.example/zzgpu": "1"}}
     api.served.requests.cluster.apply([node("n1"), *theirs, pod("a")])
     api.settle()
-    assert "why" in _filtered_routes(api, api.served.cluster.position)
-    assert "/ui" in _filtered_pages(api, api.served.cluster.position)
+    assert "why" in _filtered_routes(api, api.served.log.head().position)
+    assert "/ui" in _filtered_pages(api, api.served.log.head().position)
 
 
 @pytest.mark.slow

@@ -105,7 +105,7 @@ def _urls_without_object(api, past):
     yield from ("/ui", "/ui/quota", "/ui/report", "/ui/why", "/ui/decisions", "/ui/find?object=queue")
     yield from (f"{GANGER_V1}/changes?all=true", "/ui/changes?all=true")
     yield from (f"/ui/report.csv?by={each}" for each in ("namespace", "queue", "job"))
-    yield from (f"/ui/log/{each + 1}" for each in range(past, api.served.cluster.position))
+    yield from (f"/ui/log/{each + 1}" for each in range(past, api.served.log.head().position))
 
 
 def _leaks(api, urls):

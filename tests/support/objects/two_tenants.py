@@ -36,7 +36,7 @@ def simulate(api: Api) -> list[int]:
     positions = []
     for _ in _steps(api):
         Worker(api.served.requests.cluster).advance(api.clock, api.clock.now() + 20 * SECOND)
-        positions.append(api.served.cluster.position)
+        positions.append(api.served.log.head().position)
     return positions
 
 
@@ -55,7 +55,7 @@ def observe(api: Api, folder: Path, system: str) -> None:
 
 
 def _steps(api: Api) -> Iterator[object]:
-    cluster = api.served.cluster
+    cluster = api.served.requests.cluster
     apart = {"matchExpressions": [{"key": "app", "operator": "In", "values": ["web", "zzdb"]}]}
     term = {"labelSelector": apart, "namespaceSelector": {}, "topologyKey": HOST}
     repels = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
