@@ -60,7 +60,8 @@ def test_new_subscriber_learns_position_of_earlier_appends(store: Store) -> None
 
 def test_subscriber_is_notified_of_append_by_another_process(heard: Subscriber, log: EventLog) -> None:
     code = (
-        "import sys; from ganger.store.engine import open_store; from ganger.store.log import EventLog;"
+        "import sys; from ganger.store.engine import open_store;"
+        "from ganger.store.appending_log import AppendingLog;"
         "from ganger.domain.events.envelope import Draft;"
         "log = AppendingLog(open_store(sys.argv[1], create=False), sys.argv[2]);"
         "log.append([Draft(type='T', version=1, subjects=(), payload=b'{}', actor='t')], at=1)"
