@@ -33,6 +33,7 @@ from ganger.store.snapshots import Snapshots
 from ganger.why.question import why
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
+from ganger.worker.folded_log import snapshot_interval
 
 EVENTS: Final = sized(1_000_000, tiny=16_000)
 REFUSED_EVERY: Final = sized(50_000, tiny=5_000)
@@ -148,7 +149,7 @@ def _make(path: str) -> None:
     while batch := list(islice(drafts, _BATCH)):
         clock.advance_to(clock.now() + _TIME_A_BATCH)
         log.append(batch, at=clock.now())
-        cluster.refresh()
+        _catch_up(cluster)
         before = cluster.state.position
         if before > (refused + 1) * REFUSED_EVERY:
             refused += 1
@@ -156,6 +157,15 @@ def _make(path: str) -> None:
         taken = _try_those_refused(cluster, log, drafts)
         others += cluster.state.position - before - taken
     store.close()
+
+
+def _catch_up(cluster: Cluster) -> None:
+    """Fold the new events, and save a snapshot where the cluster would have if it had written them."""
+    before = cluster.position
+    cluster.refresh()
+    every = snapshot_interval(cluster.state)
+    if before // every != cluster.position // every:
+        cluster.save_snapshot(cluster.state)
 
 
 def _try_those_refused(cluster: Cluster, log: AppendingLog, drafts: Iterator[Draft]) -> int:
@@ -172,7 +182,7 @@ def _try_those_refused(cluster: Cluster, log: AppendingLog, drafts: Iterator[Dra
         if draft is None:
             return taken
         log.append([draft], at=cluster.clock.now())
-        cluster.refresh()
+        _catch_up(cluster)
         taken += 1
     return taken
 
