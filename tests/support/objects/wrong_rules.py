@@ -12,7 +12,7 @@ from ganger.domain.state.gpu import idle_nominations
 from ganger.domain.state.member_counts import MemberCounts
 from ganger.domain.state.snapshots.columns import DictionaryColumn, PodColumns
 from ganger.replay import decision_replayer
-from ganger.worker import atomic_commit
+from ganger.worker import cluster as committing
 
 
 def _quorum_minus_one(minimum, scheduled, remaining):
@@ -67,7 +67,7 @@ def youngest_first(patch):
 
 
 def _patch_commit_check(patch, check):
-    for module in (atomic_commit, decision_replayer):
+    for module in (committing, decision_replayer):
         patch.setattr(module, "is_still_valid", check)
 
 
