@@ -255,7 +255,7 @@ def test_locked_store_returns_503_and_logs_one_line_without_traceback(
     def locked(*_: object, **__: object) -> None:
         raise StoreLocked(told) from OSError("locked")
 
-    monkeypatch.setattr(type(api.served.cluster.log), "append_all", locked)
+    monkeypatch.setattr(type(api.served.cluster.log), "transaction", locked)
     with caplog.at_level(logging.WARNING, "ganger.api"):
         assert api.refused("POST", PODS, json=pod("p")) == (503, "ServiceUnavailable", told)
     assert [(record.getMessage(), record.exc_info) for record in caplog.records] == [

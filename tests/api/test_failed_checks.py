@@ -71,6 +71,7 @@ def test_whatif_shows_the_failure_among_the_jobs_that_still_wait(api, cluster, e
 
 
 def test_metrics_count_the_failure_until_a_check_succeeds(api, cluster, errors):
+    cluster.refresh()  # as a scrape does
     by_cause = JobsByCause(cluster)
     failed, other = by_cause.refresh_jobs()
     assert failed.code == CODE != other.code

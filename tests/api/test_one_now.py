@@ -95,6 +95,7 @@ def test_answers_of_a_record_end_where_its_recorder_stopped_and_say_so(api: Api,
 def test_clock_runs_between_heartbeats_but_not_after_a_stop(api: Api, says_stop: bool, seconds: int) -> None:
     _record_for_eight_minutes(api, says_stop=says_stop)
     api.clock.advance_to(NOW + 8 * MINUTE + 9 * SECOND)
+    api.served.cluster.refresh()
     assert present_time(api.served.cluster) == NOW + 8 * MINUTE + seconds * SECOND
 
 
