@@ -7,7 +7,7 @@ import resource
 import signal
 import socket
 from collections.abc import Iterator
-from contextlib import closing, contextmanager, nullcontext, suppress
+from contextlib import ExitStack, closing, contextmanager, nullcontext, suppress
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -35,6 +35,7 @@ from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster_view import ClusterView
 from ganger.worker.heap import use_one_malloc_arena
 from ganger.worker.listed_cluster import ListedCluster
+lazy from ganger.questions.observing import open_temporary_store
 
 _GC_THRESHOLD: Final = 50_000
 """How many new objects the garbage collector waits for. It looks through them in some milliseconds, while all
@@ -108,10 +109,11 @@ def serve(
 
 def serve_saved_cluster(cluster: ClusterView, endpoint: Endpoint) -> None:
     """Serve a cluster that was read from a file, with a stopped clock, until SIGTERM or SIGINT."""
-    if isinstance(cluster, ListedCluster):
-        cluster.write_log()
-    store, name = cluster.log.store, cluster.log.stream
-    _run_server(Clusters(store, name, clock=lambda: cluster.clock, work=False, saved=cluster), endpoint)
+    with ExitStack() as opened:
+        if isinstance(cluster, ListedCluster):
+            cluster.write_to(open_temporary_store(opened))
+        store, name = cluster.log.store, cluster.log.stream
+        _run_server(Clusters(store, name, clock=lambda: cluster.clock, work=False, saved=cluster), endpoint)
 
 
 def _run_server(

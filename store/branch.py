@@ -7,9 +7,7 @@ follows from the hash at the position.
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 
-from ganger.store.append import (
-    PendingAppends,
-)
+from ganger.store.append import PendingAppends
 from ganger.store.appending_log import ExtraWrite
 from ganger.store.chain import LogHead, StoredEvent
 from ganger.store.continued_log import ContinuedLog
@@ -63,8 +61,9 @@ class BranchSnapshots(Snapshots):
     """Read-only State snapshots of a branch: one at the branch point, and the parent log's older ones."""
 
     def __init__(self, branch: Branch, body: bytes, *, format: int) -> None:  # noqa: A002
-        trunk = branch.trunk
-        super().__init__(trunk.store, trunk.stream, format=format)
+        self._has_older = branch.has_store
+        if branch.has_store:
+            super().__init__(branch.store, branch.stream, format=format)
         self._first = Snapshot(branch.base.position, branch.base.hash, body)
 
     def save(self, position: int, chain_hash: bytes, body: bytes) -> None:
@@ -73,7 +72,7 @@ class BranchSnapshots(Snapshots):
     def load(self, at_or_before: int | None = None) -> LoadedSnapshot:
         if at_or_before is None or at_or_before >= self._first.position:
             return LoadedSnapshot(self._first)
-        return super().load(at_or_before)
+        return super().load(at_or_before) if self._has_older else LoadedSnapshot(None)
 
 
 def _log_head_at_position(trunk: EventLog, position: int) -> LogHead:

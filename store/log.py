@@ -71,6 +71,9 @@ class EventLog:
     on_read: Callable[[StoredEvent], None] | None = None
     """Gets each event that is read, before the reader does. A scan does not call it."""
 
+    has_store = True
+    """False for a log that is only in memory, and so has no `store`."""
+
     _is_followed = False
 
     def __init__(self, store: Store, stream: str, *, is_followed: bool = False) -> None:

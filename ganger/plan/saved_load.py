@@ -8,7 +8,7 @@ A Job without Pods gets those of its template.
 import dataclasses
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
-from typing import Any, Final, NoReturn
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -52,7 +52,7 @@ def read_load_from_source(source: ObservationSource, name: str, declarations: Se
     Raises CannotPlan if none has finished, and BadSource if the source cannot be read.
     """
     clock, history = VirtualClock(0), _PodEndTracker()
-    cluster = ListedCluster(_fail_on_store_use, "saved", clock=clock)
+    cluster = ListedCluster("saved", clock=clock)
     unread = write_sources_to_log(
         cluster,
         clock,
@@ -184,7 +184,3 @@ class _PodEndTracker:
             if pod.at("spec").text("nodeName")
             else None
         )
-
-
-def _fail_on_store_use() -> NoReturn:
-    raise AssertionError("the events of a saved cluster stay in memory")

@@ -3,7 +3,6 @@
 import gc
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager, nullcontext
-from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -36,7 +35,7 @@ lazy from ganger.advising.unread_objects import find_unread_nodes
 lazy from ganger.exporting.validate_log import validate_log
 lazy from ganger.replay.sources import ArchivedLog
 lazy from ganger.sources.api_server.opening import open_live_cluster_source
-lazy from ganger.store.engine import Store
+lazy from ganger.store.engine import Store, open_store
 lazy from ganger.store.files.importing import import_log
 
 _MAX_UNREAD_NOTES = 5
@@ -69,7 +68,7 @@ def _rereadable_paths(observed: ObservedCluster, opened: ExitStack) -> list[tupl
 
 def _cluster_from_export(path: Path, opened: ExitStack) -> ClusterView:
     """Import an exported log into a temporary store. The cluster's clock is at the last event."""
-    store = _temporary_store(opened)
+    store = open_temporary_store(opened)
     with progress_bar("reading") as bar, open_archive(path, "r") as source:
         validate_log(ArchivedLog(path), bar)
         head = import_log(store, DEFAULT_CLUSTER, read_lines(source), progress=bar)
@@ -93,9 +92,11 @@ def _cluster_from_sources(
         tally, clock = ReadTally(on_count=bar, declarations=declarations), VirtualClock(0)
         sources = open_sources(observed, paths, opened, tally)
         is_log = has_source_with_history(sources)
-        cluster = opened.enter_context(_temporary_cluster(clock, in_memory=not is_log))
         if is_log:
+            cluster: Cluster | ListedCluster = opened.enter_context(_temporary_cluster(clock))
             gc.enable()  # a log can have any length
+        else:
+            cluster = ListedCluster(DEFAULT_CLUSTER, clock=clock)
         unread = write_sources_to_log(
             cluster,
             clock,
@@ -155,23 +156,16 @@ def open_cluster_for_diff(
 
 
 @contextmanager
-def _temporary_cluster(clock: VirtualClock, *, in_memory: bool = False) -> Iterator[Cluster | ListedCluster]:
+def _temporary_cluster(clock: VirtualClock) -> Iterator[Cluster]:
     with ExitStack() as opened:
-        new_store = partial(_temporary_store, opened)
-        cluster = (
-            ListedCluster(new_store, DEFAULT_CLUSTER, clock=clock)
-            if in_memory
-            else Cluster.open(new_store(), DEFAULT_CLUSTER, clock=clock)
-        )
+        cluster = Cluster.open(open_temporary_store(opened), DEFAULT_CLUSTER, clock=clock)
         yield cluster
         for each in dict.fromkeys(cluster.notes):
             print_note(each)
 
 
-def _temporary_store(opened: ExitStack) -> Store:
+def open_temporary_store(opened: ExitStack) -> Store:
     """Create an empty store, which is deleted when the ExitStack `opened` closes."""
-    from ganger.store.engine import open_store  # SQLAlchemy, which most questions about a list do not need
-
     path = Path(opened.enter_context(TemporaryDirectory(prefix="ganger-")), "observed.db")
     return opened.enter_context(closing(open_store(str(path), create=True, durable=False)))
 

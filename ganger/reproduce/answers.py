@@ -1,7 +1,7 @@
 """Asks a dump for the answer of `why`."""
 
 from collections.abc import Iterator, Mapping
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -19,7 +19,6 @@ from ganger.why.comparing.same_answer import Answer, answer_of, answer_of_crash
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster_view import ClusterView
 from ganger.worker.listed_cluster import ListedCluster
-lazy from ganger.store.engine import Store
 
 
 def answer_of_dump(dump: Mapping[str, Any], job: Ref) -> Answer:
@@ -37,18 +36,11 @@ def answer_of_dump(dump: Mapping[str, Any], job: Ref) -> Answer:
 @contextmanager
 def open_dump(dump: Mapping[str, Any], asked_kind: str) -> Iterator[tuple[ClusterView, set[str]]]:
     """Yield the cluster of a dump, and the subjects of the objects that were not understood."""
-    with TemporaryDirectory(prefix="ganger-") as folder, ExitStack() as opened:
-
-        def new_store() -> Store:
-            from ganger.store.engine import open_store
-
-            return opened.enter_context(closing(open_store(f"{folder}/dump.db", create=True, durable=False)))
-
+    with TemporaryDirectory(prefix="ganger-") as folder:
         path = Path(folder, "dump.json")
         path.write_bytes(msgspec.json.encode(dump))
-        tally = ReadTally()
-        source = opened.enter_context(open_file_source(path, "the dump", tally, asked_kind=asked_kind))
-        clock = VirtualClock(0)
-        cluster = ListedCluster(new_store, "dump", clock=clock)
-        unread = write_sources_to_log(cluster, clock, [source], declarations=tally.declarations)
-        yield cluster, {f"{each.kind}/{each.key}" for each in unread}
+        tally, clock = ReadTally(), VirtualClock(0)
+        cluster = ListedCluster("dump", clock=clock)
+        with open_file_source(path, "the dump", tally, asked_kind=asked_kind) as source:
+            unread = write_sources_to_log(cluster, clock, [source], declarations=tally.declarations)
+            yield cluster, {f"{each.kind}/{each.key}" for each in unread}

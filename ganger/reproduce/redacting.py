@@ -60,7 +60,7 @@ def open_redacted(
     with open_dump(dump, job.kind) as (listed, _):
         payloads = [listed.event(position).payload for position in range(1, listed.position + 1)]
         redactor, _codes = build_redactor(((payload, job.key) for payload in payloads), {}, _ObjectRedactor)
-        redacted = ListedCluster(lambda: listed.log.store, STREAM, clock=listed.clock)
+        redacted = ListedCluster(STREAM, clock=listed.clock)
         redacted.append_observed([redactor.redact_payload(payload) for payload in payloads])
         pseudonym = Ref.parse(redactor.redact_subject(f"{job.kind}/{job.key}"))
         answer = answer_of_dump(dump_of(redacted, redacted.state, now), pseudonym)

@@ -1,63 +1,60 @@
 """A cluster that was listed for one question, whose log stays in memory.
 
-Such a question reads the State and a few events. So events are encoded when they are read. Only what needs a
-database or the hash chain, such as a fork, makes the log write itself into a store.
+Such a question reads the State and a few events. So events are encoded when they are read, and the hash chain
+is computed when a reader needs it. Only `ListedCluster.write_to` uses a store.
 """
 
 from bisect import bisect_right
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from itertools import groupby, islice
+from itertools import batched, groupby
+from typing import Self
 
 from ganger.domain.events import Event, Payload, PodAdded, subjects_of_event
 from ganger.domain.events.envelope import NO_WRITERS, OBSERVER, Draft, Writers, encode_line
+from ganger.domain.events.hash_chain import GENESIS, chained_hash
 from ganger.domain.events.upcasters import encode_event_for_append
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
 from ganger.store.appending_log import AppendingLog
 from ganger.store.beginnings import LogStart
-from ganger.store.chain import EMPTY_HEAD, LogHead, StoredEvent
+from ganger.store.chain import EMPTY_HEAD, CheckedEvent, LogHead, StoredEvent
 from ganger.store.log import MAX_POSITION, PAGE, EventLog
 from ganger.worker.clocks import Clock
 from ganger.worker.cluster_view import ClusterView
+lazy from ganger.store.damage_marks import DamageMark
 lazy from ganger.store.engine import Store
 
 
-class UnwrittenLog(EventLog):
-    """An in-memory log of observed events, written to a store only when `store` is first used.
+class ListedLog(EventLog):
+    """A log of observed events in memory, which has no store.
 
-    Until then, its head and events have no hashes. `read` and `get` trigger the write. `opened` opens the
-    store.
+    `read`, `scan`, `scan_positions`, `get` and `hash_at` answer as a store would. The searches and
+    `events_at_positions` leave the hashes empty, and so does `head` until the chain has been computed.
     """
 
-    def __init__(self, opened: Callable[[], Store], stream: str) -> None:
-        self._opened = opened
-        self._store: Store | None = None
-        self.events: list[Event] = []
+    has_store = False
+
+    def __init__(self, stream: str, events: Sequence[Event] = ()) -> None:
+        self._events = events
+        self._chain: list[StoredEvent] = []
         self._indexes: dict[bool, tuple[int, dict[str, list[int]]]] = {}
         self._init_stream_state(stream)
 
-    @property
-    def store(self) -> Store:  # type: ignore[override]  # it is never assigned
-        if self._store is None:
-            self._store = self._opened()
-            written = AppendingLog(self._store, self.stream)
-            for at, together in groupby(self.events, key=lambda event: event.at):
-                while part := list(islice(together, PAGE)):
-                    written.append([_draft_of(event) for event in part], at=at)
-        return self._store
-
     @contextmanager
-    def consistent_view(self) -> Iterator[EventLog]:  # type: ignore[override]
-        with EventLog(self.store, self.stream).consistent_view() as view:
-            yield view
+    def consistent_view(self) -> Iterator[Self]:
+        self._with_hashes()  # an export needs the hash of the head
+        yield self
 
     def is_fork(self) -> bool:
         return False
 
     def last_recorder_commit_time(self) -> int | None:
         return None
+
+    def read_damage_mark(self) -> DamageMark:
+        return DamageMark()
 
     def read_harm(self) -> str | None:
         return None
@@ -68,21 +65,34 @@ class UnwrittenLog(EventLog):
     def read_start(self) -> LogStart | None:
         return None
 
+    def scan_retained_old_events(self) -> Iterator[CheckedEvent]:
+        return iter(())
+
     def head(self) -> LogHead:
-        if self._store is not None:
-            return super().head()
-        return LogHead(len(self.events), b"", self.events[-1].at) if self.events else EMPTY_HEAD
+        if not self._events:
+            return EMPTY_HEAD
+        is_hashed = len(self._chain) == len(self._events)
+        return LogHead(len(self._events), self._chain[-1].hash if is_hashed else b"", self._events[-1].at)
+
+    def hash_at(self, position: int) -> bytes | None:
+        if event := self.get(position):
+            return event.hash
+        return GENESIS if position == 0 else None
 
     def position_at(self, at: int) -> int:
-        return bisect_right(self.events, at, key=lambda event: event.at)
+        return bisect_right(self._events, at, key=lambda event: event.at)
+
+    def scan(self, after: int = 0, until: int | None = None) -> Iterator[CheckedEvent]:
+        return iter(self._with_hashes()[after:until])
+
+    def scan_positions(self, positions: Sequence[int]) -> list[CheckedEvent]:
+        return [self._with_hashes()[each - 1] for each in self._existing(positions)]
 
     def get(self, position: int) -> StoredEvent | None:
-        return next(iter(super().events_at_positions([min(position, MAX_POSITION)])), None)
+        return self._with_hashes()[position - 1] if self._existing([position]) else None
 
     def events_at_positions(self, positions: Sequence[int]) -> list[StoredEvent]:
-        return [
-            self._encode_event_at(each) for each in sorted(set(positions)) if 0 < each <= len(self.events)
-        ]
+        return [encode_without_hash(self._events[each - 1]) for each in self._existing(positions)]
 
     def line_sizes(self, positions: Iterable[int]) -> Counter[int]:
         return Counter()  # its events are in memory already
@@ -111,30 +121,48 @@ class UnwrittenLog(EventLog):
         if "subject" in what:
             found = self._positions_by_subject(what["subject"].partition("/")[0]).get(what["subject"], [])
         else:
-            found = [each.position for each in self.events if type(each.payload).__name__ == what.get("type")]
+            found = [each.position for each in self._events if type(each.payload).__name__ == what["type"]]
         found = [each for each in found if after < each <= (MAX_POSITION if until is None else until)]
-        return map(self._encode_event_at, (found[::-1] if newest_first else found)[:limit])
+        wanted = (found[::-1] if newest_first else found)[:limit]
+        return (encode_without_hash(self._events[each - 1]) for each in wanted)
 
     def _positions_by_subject(self, kind: str) -> dict[str, list[int]]:
         """Return an index with all subjects of `kind`. Only Pods and Nodes need the Pods without a group."""
         is_whole = kind in ("Pod", "Node") or True in self._indexes
         count, index = self._indexes.get(is_whole, (0, {}))
-        for event in self.events[count:]:
+        for event in self._events[count:]:
             if is_whole or not isinstance(event.payload, PodAdded) or event.payload.group is not None:
                 for subject in subjects_of_event(event.payload):
                     index.setdefault(subject, []).append(event.position)
-        self._indexes[is_whole] = len(self.events), index
+        self._indexes[is_whole] = len(self._events), index
         return index
 
-    def _encode_event_at(self, position: int) -> StoredEvent:
-        return encode_without_hash(self.events[position - 1])
+    def _existing(self, positions: Iterable[int]) -> list[int]:
+        return sorted({each for each in positions if 0 < each <= len(self._events)})
+
+    def _with_hashes(self) -> list[StoredEvent]:
+        """Return all events as `ListedCluster.write_to` would store them."""
+        if len(self._chain) < len(self._events):
+            chain, digest = [], GENESIS
+            for batch in _batches_of(self._events):
+                for event in batch:
+                    encoded = encode_without_hash(event, batch=batch[0].position)
+                    digest = chained_hash(digest, encoded.line)
+                    chain.append(encoded._replace(hash=digest))
+            self._chain = chain
+        return self._chain
 
 
-def encode_without_hash(event: Event) -> StoredEvent:
-    """Return an event that is only in memory as a log would return it, as a batch of its own."""
+def encode_without_hash(event: Event, *, batch: int | None = None) -> StoredEvent:
+    """Return an event that is only in memory as a log would return it; by default as a batch of its own."""
     drafted = _draft_of(event)
-    line = encode_line(drafted, position=event.position, batch=event.position, at=event.at)
+    line = encode_line(drafted, position=event.position, batch=batch or event.position, at=event.at)
     return StoredEvent(event.position, drafted.type, event.at, line, b"")
+
+
+def _batches_of(events: Iterable[Event]) -> Iterator[Sequence[Event]]:
+    for _, together in groupby(events, key=lambda event: event.at):
+        yield from batched(together, PAGE, strict=False)
 
 
 def _draft_of(event: Event) -> Draft:
@@ -144,10 +172,9 @@ def _draft_of(event: Event) -> Draft:
 class ListedCluster(ClusterView):
     """An observed cluster whose log stays in memory, without snapshots. Fill it first, then query it."""
 
-    def __init__(self, opened: Callable[[], Store], name: str, *, clock: Clock) -> None:
-        log = UnwrittenLog(opened, name)
-        self._events = log.events
-        super().__init__(log, None, clock=clock)
+    def __init__(self, name: str, *, clock: Clock) -> None:
+        self._events: list[Event] = []
+        super().__init__(ListedLog(name, self._events), None, clock=clock)
 
     def append_observed(
         self, payloads: Sequence[Payload], *, writers: Mapping[int, Writers] = NO_WRITERS
@@ -162,17 +189,18 @@ class ListedCluster(ClusterView):
         self._events += events
         return events
 
-    def write_log(self) -> None:
-        """Write the events into a store. From now on `log` has hashes, and threads can share it."""
-        self.log = EventLog(self.log.store, self.log.stream)
+    def write_to(self, store: Store) -> None:
+        """Write the events into `store`, which must not have this cluster. From now on `log` reads there."""
+        written = AppendingLog(store, self.log.stream)
+        for batch in _batches_of(self._events):
+            written.append([_draft_of(event) for event in batch], at=batch[0].at)
+        self.log = EventLog(store, self.log.stream)
 
     def event(self, position: int) -> Event:
         return self._events[position - 1] if 0 < position <= len(self._events) else super().event(position)
 
     def events_at(self, positions: Collection[int]) -> dict[int, Event]:
-        found = {each: self._events[each - 1] for each in positions if 0 < each <= len(self._events)}
-        others = [each for each in positions if each not in found]
-        return found | super().events_at(others) if others else found
+        return {each: self._events[each - 1] for each in positions if 0 < each <= len(self._events)}
 
     def read_events(self, after: int, until: int | None = None) -> Iterator[Event]:
         return iter(self._events[after:until])

@@ -30,7 +30,7 @@ def run(load, nodes=None):
 @pytest.fixture(scope="module")
 def load():
     clock = VirtualClock(0)
-    cluster = ListedCluster(None, "day", clock=clock)
+    cluster = ListedCluster("day", clock=clock)
     reading = LoadBuilder(cluster, State(), None)
     # The piece lacks these objects. They are older than the record, and are seen last.
     late = []

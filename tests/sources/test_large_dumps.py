@@ -18,9 +18,11 @@ from ganger.sources.reading.observation_source import ReadTally
 from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.sources.saved import limits
 from ganger.sources.saved.yaml_objects import try_fast_yaml_parse
+from ganger.store.branch import Branch
 from ganger.store.engine import open_store
 from ganger.store.errors import TooLarge
 from ganger.testing.manifests import group, node, pod
+from ganger.worker import listed_cluster
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.listed_cluster import ListedCluster
@@ -176,7 +178,7 @@ def test_in_memory_log_returns_the_same_query_results_as_a_stored_log(tmp_path):
     (tmp_path / "f").write_text(LIST)
     with closing(open_store(str(tmp_path / "db"), create=True)) as store:
         stored = Cluster.open(store, "stored", clock=VirtualClock(0))
-        listed = ListedCluster(lambda: store, "listed", clock=VirtualClock(0))
+        listed = ListedCluster("listed", clock=VirtualClock(0))
         for cluster in (stored, listed):
             with open_file_source(tmp_path / "f", "f", ReadTally()) as source:
                 write_sources_to_log(cluster, cluster.clock, [source])
@@ -200,3 +202,30 @@ def test_in_memory_log_returns_the_same_query_results_as_a_stored_log(tmp_path):
             return keys, head.position, log.position_at(head.at), cluster.manifests_at([4]), past, events
 
         assert answers(listed) == answers(stored)
+
+
+def test_in_memory_log_has_the_lines_and_hashes_that_it_writes_into_a_store(tmp_path, monkeypatch):
+    monkeypatch.setattr(listed_cluster, "PAGE", 3)
+    (tmp_path / "f").write_text(LIST)
+    listed = ListedCluster("listed", clock=VirtualClock(0))
+    with open_file_source(tmp_path / "f", "f", ReadTally()) as source:
+        write_sources_to_log(listed, listed.clock, [source])
+
+    def answers(log):
+        with log.consistent_view() as view:
+            head = view.head()
+        branch = Branch(log, 5)
+        return (
+            head,
+            [list(each) for each in (log.read(), log.read(2, 5), log.scan(4), log.retained_old_events())],
+            [(log.get(each), log.hash_at(each)) for each in (0, 1, head.position, head.position + 1)],
+            (log.scan_positions([4, 2, 99]), log.read_start_with_events(), log.read_damage_mark()),
+            (branch.head(), list(branch.scan()), branch.scan_positions([5, 6])),
+        )
+
+    assert listed.log.head().hash == b""  # the chain is computed only for a reader of hashes
+    in_memory = answers(listed.log)
+    with closing(open_store(str(tmp_path / "db"), create=True)) as store:
+        listed.write_to(store)
+        assert listed.log.store is store
+        assert answers(listed.log) == in_memory

@@ -37,6 +37,9 @@ class _ForkedCluster(Cluster):
         with folding_simulated_events():
             return super()._write(write, listing=listing)
 
+    def save_snapshot(self, state: State) -> None:
+        """Save nothing, since a fork is short enough to replay."""
+
 
 class Fork:
     """An in-memory copy of a cluster at a past or present moment. `body` is its encoded State.

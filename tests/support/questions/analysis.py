@@ -1,7 +1,5 @@
 """The first step of `why` alone, for tests of `ganger/explaining/`. The checks replace its words."""
 
-import pytest
-
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.phrase import Audience
 from ganger.store.branch import Branch
@@ -11,14 +9,14 @@ from ganger.why.answer.explanation import Explanation
 from ganger.why.case.past_cluster import PastCluster
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.listed_cluster import UnwrittenLog
+from ganger.worker.listed_cluster import ListedLog
 from ganger.worker.object_views import record_of
 
 
 def analysis_of(log: MemoryLog, subject: str) -> Explanation:
     """Return the scheduler's view of `subject`, such as `Pod/default/a`, on the log's own State."""
     kind, _, key = subject.partition("/")
-    in_memory = Branch(UnwrittenLog(lambda: pytest.fail("a store was opened"), "test"), 0)
+    in_memory = Branch(ListedLog("test"), 0)
     with in_memory.transaction() as transaction:
         for batch in log.encode_batches():
             transaction.append(batch)

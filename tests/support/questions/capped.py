@@ -12,7 +12,7 @@ import resource
 import signal
 import sys
 from collections.abc import Iterator
-from contextlib import closing, contextmanager, nullcontext, redirect_stderr, redirect_stdout
+from contextlib import ExitStack, closing, contextmanager, nullcontext, redirect_stderr, redirect_stdout
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
@@ -72,6 +72,7 @@ def ask_everything(asked: AskedCluster) -> None:
         observed = None if asked.policy else ObservedCluster((file,))
         with (
             open_for_reading(Settings(str(file), "default", observed)) as cluster,
+            ExitStack() as opened,
             # Reading the file again would take most of the time.
             patch.object(observing, "open_saved_or_running_cluster", lambda *_: nullcontext(cluster)),
         ):
@@ -82,6 +83,8 @@ def ask_everything(asked: AskedCluster) -> None:
                 file_flag = "--from" if words[0] == "whatif" else "-f"
                 with _capped(f"{asked.name}: ganger {' '.join(words)}"):
                     _run_command([*words, "--store" if asked.policy else file_flag, str(file)])
+            if isinstance(cluster, ListedCluster):
+                cluster.write_to(observing.open_temporary_store(opened))
             _load_pages(asked.name, cluster, jobs)
 
 
@@ -129,8 +132,6 @@ def _run_command(words: list[str]) -> None:
 
 
 def _load_pages(name: str, cluster: Cluster, jobs: list[JobView]) -> None:
-    if isinstance(cluster, ListedCluster):
-        cluster.write_log()
     log = cluster.log
     clusters = Clusters(log.store, log.stream, clock=lambda: cluster.clock, work=False, saved=cluster)
     clusters.searches.page_patience_s = clusters.metrics.patience_s = 600
