@@ -99,7 +99,8 @@ def test_namespaces_forbidden_to_the_scraper_are_summed_without_names(recorded):
     ("is_named", "places"), [(False, {"": 3}), (True, {"own": 1, "zzone": 1, "zztwo": 1})]
 )
 def test_unauthenticated_metrics_port_names_namespaces_only_if_enabled(recorded, is_named, places):
-    jobs = recorded.clusters.metrics.jobs
+    jobs = JobMetrics([recorded.served.requests.cluster])  # a recorder gives the cluster that it writes
+    jobs.patience_s = 60
     client = TestClient(metrics_app("default", RecorderProgress(), jobs=jobs, names_namespaces=is_named))
     assert _values(client.get("/metrics"), "jobs") == {(place, *CAUSE): n for place, n in places.items()}
 
@@ -119,7 +120,7 @@ def test_store_outage_leaves_job_metrics_and_their_timestamp_unchanged(recorded,
 
 
 def test_a_scrape_does_not_wait_for_a_slow_check_or_start_another_too_soon(recorded, monkeypatch):
-    jobs, checks = JobMetrics([recorded.served.cluster]), []
+    jobs, checks = JobMetrics([recorded.served.requests.cluster]), []
     monkeypatch.setattr(JobsByCause, "refresh_jobs", lambda *_: checks.append(go.wait()) or [])
     client, go = TestClient(metrics_app("default", RecorderProgress(), jobs=jobs)), Event()
     jobs.patience_s, jobs.pause = 0, 1e9
@@ -142,7 +143,7 @@ def test_scrape_during_a_check_reports_the_number_of_unchecked_jobs(recorded, mo
         return check(many, case)
 
     monkeypatch.setattr(ManyJobs, "run_checks", slow_at_third)
-    jobs = JobMetrics([recorded.served.cluster])
+    jobs = JobMetrics([recorded.served.requests.cluster])
     client, jobs.patience_s = TestClient(metrics_app("default", RecorderProgress(), jobs=jobs)), 0
     client.get("/metrics")
     assert is_at_third.wait(60)
