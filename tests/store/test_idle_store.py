@@ -68,7 +68,7 @@ def test_a_writer_whose_file_cannot_grow_says_so_when_it_ends(sqlite_path):
     program = f"""
 import os, resource, signal
 from ganger.store.engine import open_store
-from ganger.store.log import EventLog
+from ganger.store.appending_log import AppendingLog
 from support.stores.drafts import drafts
 signal.signal(signal.SIGXFSZ, signal.SIG_IGN)
 resource.setrlimit(resource.RLIMIT_FSIZE, (os.path.getsize({str(sqlite_path)!r}),) * 2)

@@ -114,7 +114,8 @@ def test_concurrent_processes_can_create_and_append_to_one_new_file(tmp_path: Pa
 
     def open_and_append(number: int) -> int:
         code = (
-            "import sys; from ganger.store.engine import open_store; from ganger.store.log import EventLog;"
+            "import sys; from ganger.store.engine import open_store;"
+            "from ganger.store.appending_log import AppendingLog;"
             "from ganger.domain.events.envelope import Draft;"
             "log = AppendingLog(open_store(sys.argv[1], create=True), 'default');"
             "log.append([Draft(type='T', version=1, subjects=(), payload=b'{}', actor='t')], at=1)"
