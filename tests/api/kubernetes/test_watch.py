@@ -20,6 +20,7 @@ from ganger.domain.events.upcasters import encode_event_for_append
 from ganger.domain.kube.kinds import KINDS, POD
 from ganger.domain.state.conditions import with_current_condition
 from ganger.domain.state.state import State
+from ganger.exporting.retention import prune
 from ganger.history.changes import ChangeReader, ObjectVersions
 from ganger.store.engine import Store
 from ganger.store.errors import StoreLocked, StoreUnavailable
@@ -200,11 +201,9 @@ def test_watch_from_a_future_version_streams_a_410_error(hasty: Api) -> None:
     }
 
 
-def test_watch_from_a_compacted_version_streams_a_410_error(
-    hasty: Api, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_watch_from_a_compacted_version_streams_a_410_error(hasty: Api) -> None:
     hasty.post(NODES, node("n"), node("m"), node("o"))
-    monkeypatch.setattr(EventLog, "position_before_start", lambda self: 2)
+    prune(hasty.served.requests.cluster, 2)
     (line,) = _watch_events(hasty, f"{NODES}?watch=true&resourceVersion=1")
     assert (line["type"], line["object"]["code"]) == ("ERROR", 410)
     assert line["object"]["message"] == "too old resource version: 1 (2)"
