@@ -416,7 +416,7 @@ def _job_size_and_headline_figures(
         until = ExcerptBound(parse_rfc3339(answer.at.time), position)
         excerpt = Excerpt(cluster, Ref.parse(answer.object.subject), until=until)
         if lives := excerpt.object_lifetimes:
-            life = PastJob(excerpt).job_life(lives[-1]).as_seen()
+            life = PastJob(excerpt).job_life(lives[-1])
             figures += life_figures(answer, life, nodes=0 if progress is None else progress.nodes)
     return {
         "size": () if progress is None else describe_job_size(progress),

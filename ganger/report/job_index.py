@@ -119,6 +119,8 @@ class JobIndex:
         record = state.pods[key] if kind == POD.name else state.groups_of_kind(kind)[key]
         if isinstance(record, Pod) and (job := self.job_of.get(f"{POD_GROUP}/{record.group}")) is not None:
             return job
+        if isinstance(record, Pod) and record.group is not None and record.group not in state.groups:
+            return self._find_or_create_job_by_name(f"{POD_GROUP}/{record.group}", "")  # its group is missing
         root = root_group_of(state, record) or record
         return self.job_of.get(root.subject) or self._find_or_create_job_by_name(root.subject, root.uid)
 

@@ -6,13 +6,9 @@ from itertools import accumulate
 
 from msgspec.structs import replace
 
-from ganger.domain.kube.times import LATEST
 from ganger.interpreting.describing.stop_words import count_by_cause
 from ganger.interpreting.findings.stops import SLOW_END_US, JobStops, Stop, StopDetail
-from ganger.interpreting.job_life import JobState
-from ganger.interpreting.workloads.lives.activity import Activity
 from ganger.interpreting.workloads.lives.pod_life import LOG_DELAY_US
-from ganger.interpreting.workloads.lives.runs import SteadyPeriod
 from ganger.interpreting.workloads.stops.deletions import was_deleted_early
 from ganger.interpreting.workloads.stops.merging import merge_signs
 from ganger.report.pod_gpus import TrackedPod
@@ -20,39 +16,32 @@ from ganger.report.rows import DatedStop, JobRow
 from ganger.report.tracked_job import TrackedJob
 
 
-def with_stops(row: JobRow, job: TrackedJob, *, is_complete: bool, after: int | None = None) -> JobRow:
-    """Add the stops to a job's row: all of them, or those `after` a time.
+def stops_of(job: TrackedJob, *, is_complete: bool, after: int | None = None) -> JobStops:
+    """Return the stops of a job: all of them, or those `after` a time.
 
     `is_complete` says that the log has all Pods that the job had in that time.
     """
     if not _may_have_stops(job):
-        return row
+        return JobStops()
     merged = _merge(job, is_complete=is_complete)
-    if not (merged.stops or _has_signs(job)):
+    if after is None:
+        return merged
+    return replace(merged, stops=tuple(stop for stop in merged.stops if stop.at > after), undated=())
+
+
+def with_stops(row: JobRow, job: TrackedJob, known: JobStops, after: int) -> JobRow:
+    """Add stops to a job's row. The GPU time that they have cost counts from the time `after` on."""
+    if not (known.stops or known.undated):
         return row
-    if after is not None:
-        later = tuple(stop for stop in merged.stops if stop.at > after)
-        merged = replace(merged, stops=later, undated=())
-    life = job.whole_life(merged.stops)
-    shuffles = [stop.at for stop in merged.stops if stop.detail == StopDetail.SHUFFLE]
-    waits = life.waits_after_stops()
+    shuffles = [stop.at for stop in known.stops if stop.detail == StopDetail.SHUFFLE]
     return replace(
         row,
-        stage=_stage_after_stops(row.stage, life.periods[-1]),
         preempted=tuple(
             at for at in row.preempted if all(abs(at - each) > LOG_DELAY_US for each in shuffles)
         ),
-        stops=tuple(sorted(count_by_cause(merged).items())),
-        dated_stops=tuple(_with_lost_gpu_time(merged, job.all_pods, after or 0)),
-        waits_after_stops=tuple((begin, None if end == LATEST else end) for begin, end in waits),
+        stops=tuple(sorted(count_by_cause(known).items())),
+        dated_stops=tuple(_with_lost_gpu_time(known, job.all_pods, after)),
     )
-
-
-def _stage_after_stops(counted: JobState, present: SteadyPeriod) -> JobState:
-    """Correct the stage of the counts, in which a stopped Pod runs until it is gone."""
-    if present.activity is Activity.RUNS:
-        return JobState.RUNNING
-    return JobState.SCHEDULING if present.is_wait and counted is JobState.RUNNING else counted
 
 
 def _may_have_stops(job: TrackedJob) -> bool:
@@ -103,20 +92,24 @@ def _with_lost_gpu_time(known: JobStops, pods: Iterable[TrackedPod], since: int)
 
 
 def deleted_pods_to_keep(job: TrackedJob, now: int) -> list[TrackedPod]:
-    """Return the deleted Pods near a sign or a wait after a stop. Without the rest, a service stays small."""
+    """Return the deleted Pods near a sign or a wait after a stop. Without the rest, a service stays small.
+
+    The job keeps the periods for which the rest were needed.
+    """
     signs = (*job.signs, *(sign for pod in job.all_pods for sign in pod.life.signs))
     spans = [(now, now), *((sign.at, sign.at) for sign in signs)]
     stops = _merge(job, is_complete=True).stops if _may_have_stops(job) else ()
-    if stops:
-        spans += ((stop.at, stop.at) for stop in stops)
-        spans += job.whole_life(stops).waits_after_stops()
+    life = job.whole_life(stops)
+    job.keep_periods(life, until=now - SLOW_END_US)
+    spans += ((stop.at, stop.at) for stop in stops)
+    spans += life.waits_after_stops()
     _settle_harmless_deletions(job, stops, now)
     spans.sort()
     ends = list(accumulate((end for _, end in spans), max))
 
     def is_needed(pod: TrackedPod) -> bool:
         life = pod.life
-        if life.signs or (life.has_succeeded and job.life.started is None):
+        if life.signs or (life.has_succeeded and (job.life.started is None or job.demands[-1].has_minimum)):
             return True
         nearest = bisect_left(ends, life.created - SLOW_END_US)
         return nearest < len(spans) and spans[nearest][0] <= (life.ended or now) + SLOW_END_US

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from msgspec.structs import replace
 
 from ganger.interpreting.job_life import JobState
+from ganger.interpreting.workloads.lives.standings import JobPeriod
 from ganger.report.rows import GpuPeriod, JobRow
 
 
@@ -27,16 +28,21 @@ def job_as_of(job: JobRow, at: int) -> JobRow:
         started=known(job.started),
         ended=known(job.ended),
         serves=known(job.serves),
-        given_up=known(job.given_up),
         preempted=tuple(each for each in job.preempted if each <= at),
         allocated=cut(job.allocated),
         waiting=cut(job.waiting),
         lost=tuple(each for each in job.lost if not each.lasts_beyond(at)),
         stops=tuple((Counter(dict(job.stops)) - later_stops).items()),
         dated_stops=tuple(stop for stop in job.dated_stops if stop.at <= at),
-        waits_after_stops=tuple((begin, known(end)) for begin, end in job.waits_after_stops if begin <= at),
+        periods=_periods_as_of(job.periods, at),
     )
     return past if past == job else replace(past, stage=_stage_of(past))
+
+
+def _periods_as_of(periods: Iterable[JobPeriod], at: int) -> tuple[JobPeriod, ...]:
+    """A wait is a teardown only once the job has ended."""
+    begun = [each for each in periods if each.since <= at]
+    return (*begun[:-1], *(replace(each, is_teardown=False) for each in begun[-1:]))
 
 
 def _stage_of(job: JobRow) -> JobState:

@@ -234,7 +234,7 @@ class _JobGroupTotals:
         )
         if self.without_past:
             group = replace(group, at_least=True)
-        if not self.stops:
+        if not (self.stops or self.after_stops):
             return group
         by_cause = Counter[str]()
         for cause, count in sorted(self.stops):

@@ -6,7 +6,7 @@ read: what has not ended has the end None.
 
 import enum
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import accumulate, pairwise
+from itertools import pairwise
 from operator import attrgetter
 from typing import NamedTuple
 
@@ -14,10 +14,13 @@ import msgspec
 
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.taints import Taint
+from ganger.domain.kube.times import LATEST
 from ganger.interpreting.findings.stops import StopCause
 from ganger.interpreting.gpus.cards import GpuNeed, Gpus
 from ganger.interpreting.job_life import JobLifecycle, JobState, WaitDurations
+from ganger.interpreting.workloads.lives.activity import PeriodActivity
 from ganger.interpreting.workloads.lives.pod_life import LOG_DELAY_US
+from ganger.interpreting.workloads.lives.standings import JobPeriod
 
 
 class GpuPeriod(msgspec.Struct, frozen=True, array_like=True, gc=False, omit_defaults=True):
@@ -56,17 +59,13 @@ class MissingPast(msgspec.Struct, frozen=True, array_like=True, gc=False):
     until: int
     may_have_run: bool
 
-    def shortest_wait(self, life: JobLifecycle, now: int) -> WaitDurations:
-        """Return the shortest first wait that the whole log can have. Its parts are estimates."""
+    def certain_part_of(self, created: int, started: int) -> tuple[int, int]:
+        """Return the part of the time before the first start that the whole log has in any case."""
         if self.may_have_run:
-            return WaitDurations(0, 0, 0)
-        wait = life.wait_durations(now)
-        begin = max(life.created, min(life.created + LOG_DELAY_US, self.until))
-        end = life.created + sum(wait)
-        if end == self.until:  # what happened just before the cut has the time of the cut
-            end -= LOG_DELAY_US
-        edges = (max(begin, min(edge, end)) for edge in accumulate(wait, initial=life.created))
-        return WaitDurations(*(later - earlier for earlier, later in pairwise(edges)))
+            return created, created
+        if started == self.until:  # what happened just before the cut has the time of the cut
+            started -= LOG_DELAY_US
+        return max(created, min(created + LOG_DELAY_US, self.until)), started
 
 
 class JobRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -107,13 +106,11 @@ class JobRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The resources of its Pods whose share of a card is a guess."""
     stops: tuple[tuple[StopCause, int], ...] = ()
     """The number of its stops for each cause."""
-    waits_after_stops: tuple[tuple[int, int | None], ...] = ()
-    """The beginning and the end of each wait that followed a stop. All are after its first start."""
+    periods: tuple[JobPeriod, ...] = ()
+    """When it waited, ran, was suspended and was idle. All its waits in a report are sums of these."""
     missing_past: MissingPast | None = None
     dated_stops: tuple[DatedStop, ...] = ()
     """Its stops, except those that only a counter shows."""
-    given_up: int | None = None
-    """When it failed or was deleted without a start. That ends its wait, even if its Pods end later."""
 
     @property
     def ref(self) -> Ref:
@@ -139,16 +136,38 @@ class JobRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
             return None
         return self.started
 
-    def known_wait(self, now: int) -> WaitDurations:
-        """Return the wait for the first start. With a `missing_past`, that is a lower bound."""
-        if self.missing_past is not None:
-            return self.missing_past.shortest_wait(self.lifecycle, now)
-        return self.lifecycle.wait_durations(now)
-
     @property
     def lifecycle(self) -> JobLifecycle:
-        ended = min(filter(None, (self.given_up, self.ended)), default=None)
+        """A job that never starts is over once it wants no Pods, even if its Pods end later."""
+        given_up = [each.since for each in self.periods[-1:] if each.ending and self.started is None]
+        ended = min(filter(None, (*given_up, self.ended)), default=None)
         return JobLifecycle(self.created, self.stage, self.admitted, self.bound, self.started, ended)
+
+    def waits(self) -> Iterator[tuple[int, int | None]]:
+        """Yield the beginning and the end of each wait that counts. The end is None while it lasts."""
+        for index, period in enumerate(self.periods, 1):
+            if period.activity is PeriodActivity.WAITING and not period.is_teardown:
+                yield period.since, self.periods[index].since if index < len(self.periods) else self.ended
+
+    @property
+    def waits_after_stops(self) -> list[tuple[int, int | None]]:
+        """Return the waits after the first start. A few follow no stop, but a resumption, for example."""
+        started = LATEST if self.started is None else self.started
+        return [(max(since, started), until) for since, until in self.waits() if (until or LATEST) > started]
+
+    def known_wait(self, now: int) -> WaitDurations:
+        """Return the waits before the first start. With a `missing_past`, they are lower bounds."""
+        start = max(self.created, now) if self.started is None else self.started
+        bound = start if self.bound is None else min(self.bound, start)
+        admitted = bound if self.admitted is None else min(self.admitted, bound)
+        first, last = self.created, start
+        if self.missing_past is not None:
+            first, last = self.missing_past.certain_part_of(first, last)
+        parts = [0, 0, 0]
+        for since, until in self.waits():
+            for index, (begin, end) in enumerate(pairwise((first, admitted, bound, last))):
+                parts[index] += max(min(until or now, end, last) - max(since, begin, first), 0)
+        return WaitDurations(*parts)
 
     @property
     def first_gpu_model(self) -> str | None:

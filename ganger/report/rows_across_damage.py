@@ -11,6 +11,8 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from ganger.interpreting.job_life import JobState
+from ganger.interpreting.workloads.lives.activity import PeriodActivity
+from ganger.interpreting.workloads.lives.standings import JobPeriod
 from ganger.report.rows import GpuPeriod, JobRow, MissingPast
 
 
@@ -52,15 +54,13 @@ class RowBeforeSpan(NamedTuple):
             bound=before.bound,
             started=before.started,
             serves=before.serves,
-            given_up=None,
             missing_past=before.missing_past,
-            waits_after_stops=(*before.waits_after_stops, *self._next_wait(after), *after.waits_after_stops),
+            periods=(*before.periods, *self._periods_after_span(after)),
         )
 
-    def _next_wait(self, after: JobRow) -> list[tuple[int, int | None]]:
-        """Return the wait of a job that does not run at the span's end. In `after`, it is the first wait."""
-        over = after.started or after.given_up or after.ended
-        return [(self.end, over)] if over is None or over > self.end else []
+    def _periods_after_span(self, after: JobRow) -> list[JobPeriod]:
+        earlier = [replace(each, since=self.end) for each in after.periods if each.since <= self.end]
+        return [*earlier[-1:], *(each for each in after.periods if each.since > self.end)]
 
     def _cut_off(self) -> JobRow:
         row = self.row
@@ -69,7 +69,7 @@ class RowBeforeSpan(NamedTuple):
             allocated=_periods_until(row.allocated, self.begin),
             lost=_periods_until(row.lost, self.begin),
             waiting=_periods_until(row.waiting, self.begin),
-            waits_after_stops=tuple((begin, end or self.begin) for begin, end in row.waits_after_stops),
+            periods=(*row.periods, JobPeriod(self.begin, PeriodActivity.IDLE)),
         )
 
 

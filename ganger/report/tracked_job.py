@@ -19,6 +19,7 @@ from ganger.interpreting.findings.stops import Stop, StopSign
 from ganger.interpreting.gpus.cards import GpuNeed, Gpus
 from ganger.interpreting.job_life import JobLifecycle, JobState, job_state_of
 from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader
+from ganger.interpreting.workloads.lives.activity import Activity
 from ganger.interpreting.workloads.lives.demand import (
     DatedDemand,
     demand_of,
@@ -29,6 +30,7 @@ from ganger.interpreting.workloads.lives.demand import (
 from ganger.interpreting.workloads.lives.ending import Ending
 from ganger.interpreting.workloads.lives.pod_life import LifeStage, PodLife
 from ganger.interpreting.workloads.lives.runs import ONE_POD_IS_ENOUGH, JobLife, are_first_pods, job_life
+from ganger.interpreting.workloads.lives.standings import JobPeriod, SteadyPeriod, whole_periods
 from ganger.interpreting.workloads.lives.trees import GroupMinimum
 from ganger.report.job_parts import TrackedPart
 from ganger.report.pod_gpus import ALL_STAGES, PLACED, UNFINISHED, WANTED, WITH_ROOM, PodCounts, TrackedPod
@@ -155,6 +157,9 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
     """By uid, the Pods of which the log has only Events."""
     has_one_pod: bool = False
     missing_past: MissingPast | None = None
+    kept_periods: list[JobPeriod] = []
+    kept_until: int = 0
+    """Before this time, `kept_periods` count, since it has forgotten Pods of that time."""
 
     @property
     def all_pods(self) -> list[TrackedPod]:
@@ -189,6 +194,20 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             ran=ran,
             started_by=self.life.started,
         )
+
+    def periods_in(self, life: JobLife) -> list[JobPeriod]:
+        """Return all periods of the job, given its `whole_life`."""
+        later = whole_periods(each for each in life.periods if each.until > self.kept_until)
+        if not self.kept_periods:
+            return later
+        kept, first = self.kept_periods, replace(later[0], since=self.kept_until)
+        goes_on = (kept[-1].activity, kept[-1].ending) == (first.activity, first.ending)
+        return [*kept, *([] if goes_on else [first]), *later[1:]]
+
+    def keep_periods(self, life: JobLife, until: int) -> None:
+        if until > self.kept_until:
+            self.kept_periods = [each for each in self.periods_in(life) if each.since < until]
+            self.kept_until = until
 
     def add_member(self, subject: str, member: TrackedPod | TrackedPart) -> None:
         if isinstance(member, TrackedPod):
@@ -430,7 +449,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         """Whether the job wants or ever wanted Pods. A service that was always scaled to zero does not."""
         return self.has_begun or any(part.is_top and part.pods for part in self.parts.values())
 
-    def build_row(self, queue: str, of_namespace: Mapping[str, str]) -> JobRow:
+    def build_row(self, queue: str, of_namespace: Mapping[str, str], stops: Sequence[Stop]) -> JobRow:
         """Build the job's report row. Side effect: adds ongoing GPU periods to the job's history."""
         self.infer_start_from_status()
         accounts = self.accounts
@@ -442,6 +461,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         if accounts.wants:
             accounts.waiting.append(GpuPeriod(accounts.wants_since or 0, None, accounts.wants))
         waiting = (GpuPeriod(max(each.begin, life.created), each.end, each.gpus) for each in accounts.waiting)
+        whole = self.whole_life(stops)
         kind, namespace, name = self.subject.split("/", 2)
         return JobRow(
             *(self.id, kind, namespace, name, queue, self.gpus),
@@ -451,17 +471,18 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             lost=tuple(accounts.lost),
             waiting=tuple(each for each in waiting if each.end is None or each.begin < each.end),
             needs=self.needs,
-            stage=life.stage,
+            stage=_stage_in(whole.periods[-1], life.stage),
             serves=self.serves,
             asks=self.asks,
             labels={**of_namespace, **self.namespace_labels, **self.labels},
             unknown=accounts.unknown,
             missing_past=self.missing_past,
-            given_up=self._time_given_up(),
+            periods=tuple(self.periods_in(whole)),
         )
 
-    def _time_given_up(self) -> int | None:
-        may_be_over = (
-            self.life.ended is not None or self.over is not None or self.counts.pods[LifeStage.LEAVING]
-        )
-        return self.whole_life().over if self.life.started is None and may_be_over else None
+
+def _stage_in(present: SteadyPeriod, counted: JobState) -> JobState:
+    """Correct the stage of the counts, in which a stopped Pod runs until it is gone."""
+    if present.activity is Activity.RUNS:
+        return JobState.RUNNING
+    return JobState.SCHEDULING if present.is_wait and counted is JobState.RUNNING else counted

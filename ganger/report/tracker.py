@@ -28,7 +28,7 @@ from ganger.interpreting.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.interpreting.workloads.stops.signs import SubjectSign
 from ganger.interpreting.workloads.undeclared_kinds import is_job_kind
 from ganger.report.job_index import JobIndex, OpenJobs
-from ganger.report.job_stops import with_stops
+from ganger.report.job_stops import stops_of, with_stops
 from ganger.report.rows import CapacityStep, JobRow, MissingPast
 from ganger.report.rows_across_damage import RowBeforeSpan
 from ganger.report.tracked_job import TrackedJob
@@ -38,7 +38,7 @@ from ganger.report.tracked_pods import TrackedPods
 from ganger.report.tracked_signs import TrackedSigns, may_bring_signs
 from ganger.worker.cluster_view import ClusterView
 
-FORMAT: Final = 18
+FORMAT: Final = 19
 """The version of the rows and of the result of `serialize_checkpoint`.
 
 Raise it when the same log gives others.
@@ -165,16 +165,17 @@ class JobTracker:
             key = f"{namespace}/{job.local_queue}"
             if (found := state.read_objects.get(LOCAL_QUEUE.name, {}).get(key)) is not None:
                 queue = found.manifest.get("spec", {}).get("clusterQueue", "")
-        row = job.build_row(queue, self._namespace_labels(job))
         if not self._counts_stops:
-            return row
+            return job.build_row(queue, self._namespace_labels(job), ())
+        job.infer_start_from_status()
         is_watched = bool(self._pods.seen.slack)
+        # Objects do not tell whether an earlier eviction hit any Pods, or whether it was a drain.
+        cut = job.missing_past.until if is_watched and job.missing_past is not None else None
+        stops = stops_of(job, is_complete=cut is not None or self._has_all_pods(job), after=cut)
+        row = job.build_row(queue, self._namespace_labels(job), stops.stops)
         if job.missing_past is None and job.may_have_run_unseen(self._kept.begins if is_watched else LATEST):
             row = replace(row, missing_past=MissingPast(job.over or state.at, may_have_run=True))
-        if is_watched and job.missing_past is not None:
-            # Objects do not tell whether an earlier eviction hit any Pods, or whether it was a drain.
-            return with_stops(row, job, is_complete=True, after=job.missing_past.until)
-        return with_stops(row, job, is_complete=self._has_all_pods(job))
+        return with_stops(row, job, stops, cut or 0)
 
     def _namespace_labels(self, job: TrackedJob) -> Mapping[str, str]:
         return self.state.nodes.pods_on_nodes.namespaces.get(job.subject.split("/")[1], {})

@@ -214,6 +214,10 @@ def _object_conclusions(
 ) -> Conclusions:
     kind = resolve_kind_in_log(past.state, kind, key)
     if (record := record_of(past.state, kind.name, key)) is None:
+        if kind is POD_GROUP and (
+            waiting := past.state.members_of(key).pending
+        ):  # the job of a missing group
+            return _object_conclusions(past, POD, min(waiting), level, budget)
         return _deleted_object_conclusions(past, kind, key, level)
     if kind.name not in SCHEDULED_KINDS:
         return Conclusions.from_analysis(past.analyze_object(kind, record))

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
-from ganger.domain.errors import Forbidden, Refused, Unfoldable, drop_tracebacks
+from ganger.domain.errors import Forbidden, GangerError, Refused, drop_tracebacks
 from ganger.domain.events.envelope import USER
 from ganger.domain.events.upcasters import encode_event_for_append
 from ganger.store.append import require_storable_subjects
@@ -22,7 +22,7 @@ class AdmittedRequests[Result]:
         self._actor = actor
         self._batches: dict[int, NewBatch] = {}
         """By the index of the request."""
-        self._unfoldable: dict[int, Unfoldable] = {}
+        self._faults: dict[int, GangerError] = {}
         self._admitted_at: int | None = None
         self._last = 0
 
@@ -36,9 +36,9 @@ class AdmittedRequests[Result]:
             self._last = index
             yield batch
 
-    def refuse_last(self, fault: Unfoldable) -> None:
+    def refuse_last(self, fault: GangerError) -> None:
         """Answer the request whose batch was taken last with `fault`, and admit the others without it."""
-        self._unfoldable[self._last] = fault
+        self._faults[self._last] = fault
         self._admitted_at = None
 
     def _admit_if_outdated(self) -> None:
@@ -52,7 +52,7 @@ class AdmittedRequests[Result]:
             )
         batch, self._batches = cluster.new_batch(), {}
         self.results = [
-            self._unfoldable.get(index) or self._admit(index, batch) for index in range(len(self._requests))
+            self._faults.get(index) or self._admit(index, batch) for index in range(len(self._requests))
         ]
         self._admitted_at = cluster.state.position
 

@@ -16,7 +16,7 @@ from ganger.domain.kube.kinds import Kind
 from ganger.domain.scheduling.commit_check import is_still_valid
 from ganger.interpreting.admission.given_objects import ManifestOrModel
 from ganger.store.appending_log import AppendingLog, ExtraWrite
-from ganger.store.errors import CommitConflict
+from ganger.store.errors import CommitConflict, IdempotencyMismatch
 from ganger.worker.admitted_requests import AdmittedRequests
 from ganger.worker.atomic_commit import Committer, NewBatch, Write
 from ganger.worker.cluster_view import ClusterView
@@ -99,7 +99,7 @@ class Cluster(ClusterView):
                 try:
                     self._write(Write(admitted.batches))
                     break
-                except Unfoldable as fault:
+                except (Unfoldable, IdempotencyMismatch) as fault:
                     admitted.refuse_last(fault)
         return admitted.results
 

@@ -60,7 +60,8 @@ def _recreate_members(live: Live) -> None:
 
 
 def _start_then_replace_member(live: Live) -> None:
-    live.delete("Pod/default/early", grace=0).settle().delete("Pod/default/big-1", grace=0).wait(10)
+    live.delete("Pod/default/early", grace=0).settle().wait(5)
+    live.delete("Pod/default/big-1", grace=0).wait(10)
     live.apply(node("n9", gpu=8), pod("late", gpu=8), pod("big-1", gpu=9, group="big")).settle()
 
 
@@ -74,7 +75,7 @@ def _start_then_replace_member(live: Live) -> None:
         ),
         pytest.param(BIG, _recreate_members, 10, id="Pods that are created again"),
         pytest.param(
-            BIG, _start_then_replace_member, 20, id="a gang that has run waits since it lost a member"
+            BIG, _start_then_replace_member, 25, id="a gang that has run waits since it lost a member"
         ),
         pytest.param(
             "Pod/default/gated",

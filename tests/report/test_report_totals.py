@@ -5,11 +5,13 @@ from itertools import accumulate
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from msgspec.structs import astuple
+from msgspec.structs import astuple, replace
 
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.times import SECOND
 from ganger.interpreting.gpus.cards import CARD
+from ganger.interpreting.workloads.lives.activity import PeriodActivity
+from ganger.interpreting.workloads.lives.standings import JobPeriod
 from ganger.plan.waits import summarize_waits
 from ganger.report.report import build_report
 from ganger.report.rows import CapacityStep, GpuPeriod, JobRow, Projection
@@ -23,13 +25,19 @@ H = 3600 * SECOND
 def _job(name, namespace, gpus, *hours, queue="", preempted=False):
     """`hours` are those of its creation, admission, binding, start and end, as far as it came."""
     times = [None if each is None else each * H for each in (*hours, *[None] * (5 - len(hours)))]
-    (created, _, bound, _, ended), gpus = times, gpus * CARD
+    (created, _, bound, started, ended), gpus = times, gpus * CARD
     allocated = () if bound is None else (GpuPeriod(bound, ended, gpus),)
     waiting = (GpuPeriod(created, ended if bound is None else bound, gpus),)
     lost = allocated if preempted else ()
-    return JobRow(
+    row = JobRow(
         name, "Job", namespace, name, queue, gpus, *times, (created,) * preempted, allocated, lost, waiting
     )
+    return replace(row, periods=_periods(created, started, ended))
+
+
+def _periods(created, started, ended=None):
+    steps = (created, PeriodActivity.WAITING), (started, PeriodActivity.RUNNING), (ended, PeriodActivity.IDLE)
+    return tuple(JobPeriod(since, activity) for since, activity in steps if since is not None)
 
 
 DAY = Projection(
@@ -70,7 +78,10 @@ def test_window_counts_whole_waits_of_new_jobs_but_clips_gpu_hours():
 
 def test_wait_mean_and_percentiles_are_exact_for_1_to_100_seconds():
     waits = [(each * 37 % 100 + 1) * SECOND for each in range(100)]
-    jobs = [JobRow(str(wait), "Job", "a", "x", "", 1, 0, wait, wait, wait) for wait in waits]
+    jobs = [
+        JobRow(str(wait), "Job", "a", "x", "", 1, 0, wait, wait, wait, periods=_periods(0, wait))
+        for wait in waits
+    ]
     assert astuple(build_report(Projection(0, H, jobs, [])).total.wait_seconds) == (50.5, 50, 95, 100)
     assert astuple(summarize_waits([(wait, 1) for wait in waits])) == (50.5, 95, 100, 50.5)
     assert summarize_waits([(each * SECOND, 1) for each in range(1, 11)]).p95 == 10

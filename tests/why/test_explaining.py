@@ -158,18 +158,16 @@ def test_why_rejects_unknown_objects_and_future_positions(
         live.why(subject, at=position)
 
 
-def test_not_found_error_for_group_names_pod_that_refers_to_it(sqlite_store: Store) -> None:
-    live = Live(sqlite_store).apply(*gang(1))
-    with pytest.raises(NotFound, match=r'"trainer" not found.*; Pod trainer-0 refers to it and waits$'):
-        live.why(GANG)
+def test_a_missing_group_is_explained_by_the_first_pod_that_names_it(sqlite_store: Store) -> None:
+    live = Live(sqlite_store).apply(*gang(2))
+    assert live.why(GANG) == live.why(POD)
     assert live.why(POD).lane == "incomplete"
 
 
 def test_not_found_error_lists_other_namespaces_with_that_name(sqlite_store: Store) -> None:
-    live = Live(sqlite_store).apply(*(group("trainer", 2, namespace=name) for name in ("b", "a")), *gang(2))
-    with pytest.raises(NotFound, match=r"; 2 Pods \(trainer-0, trainer-1\) refer to it and wait; ") as caught:
+    live = Live(sqlite_store).apply(*(group("trainer", 2, namespace=name) for name in ("b", "a")))
+    with pytest.raises(NotFound, match=r'"trainer" not found.*; found in namespaces a, b$'):
         live.why(GANG)
-    assert str(caught.value).endswith("; found in namespaces a, b")
 
 
 def test_a_gang_that_runs_on_below_its_minimum_names_its_newest_victim(bound: Live) -> None:

@@ -3,7 +3,8 @@
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property
-from itertools import chain, islice
+from itertools import chain, islice, takewhile
+from operator import attrgetter
 from typing import Final, NamedTuple
 
 from ganger.audit.all_periods.identities import Identities, Identity
@@ -34,6 +35,7 @@ class Entry(NamedTuple):
     identity: Identity
     state: LifeState
     period: Period | None
+    teardown_since: int | None = None
 
 
 @dataclass(frozen=True)
@@ -128,7 +130,11 @@ def _entries_of_job(job: _Job, periods: JobPeriods, start: int) -> Iterator[Entr
     identities = Identities(job.name.ref, job.history)
 
     def entry(place: Moment, state: LifeState, period: Period | None) -> Entry:
-        return Entry(place, job.name.ref, identities.at(place.position), state, period)
+        earlier = (
+            (each for each in reversed(periods.periods) if each.since < place.now) if period is None else ()
+        )
+        teardown = min((each.since for each in takewhile(attrgetter("is_teardown"), earlier)), default=None)
+        return Entry(place, job.name.ref, identities.at(place.position), state, period, teardown)
 
     for period in periods.periods:
         if merger is None or period.position < merger.moment.position:

@@ -25,6 +25,9 @@ class PeriodItem(JsonFields, msgspec.Struct, frozen=True, kw_only=True):
     """How the job stood from that position on."""
     period: LifePeriod | None
     """The period, as far as the log has it at the time of the request. None for the job's end."""
+    teardown_since: str | None = None
+    """Only for a job's end, if that came within 11 minutes of a run: the end of that run, in RFC 3339.
+    The waits from then on do not count, since the job was only being taken down."""
 
 
 class PeriodPage(ItemPage[PeriodItem], msgspec.Struct, frozen=True, kw_only=True):

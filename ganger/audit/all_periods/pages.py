@@ -174,6 +174,7 @@ def _render(entry: Entry, wanted: PeriodFilter) -> PeriodItem:
         labels=dict(entry.identity.labels),
         state=entry.state,
         period=period,
+        teardown_since=None if entry.teardown_since is None else rfc3339_micro(entry.teardown_since),
     )
 
 

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from ganger.audit.periods.finality import LOOK_AHEAD_US
 from ganger.domain import events as ev
-from ganger.domain.kube.kinds import NODE, POD, POD_GROUP
+from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.state import State
 from ganger.history.times.moments import Moment
@@ -146,8 +146,7 @@ class JobRoster:
         if name is None:
             if not (self._index.is_open(run) and run.counts_in_report):
                 return
-            subject = _subject_of(run)
-            name = self._names.setdefault(subject, JobName(Ref.parse(subject), position))
+            name = self._names.setdefault(run.subject, JobName(Ref.parse(run.subject), position))
             name.arrivals.append(position)
             if run.id in self._first_runs or len(run.pods) + len(run.parts) > 1:
                 name.only_pods = None
@@ -183,12 +182,6 @@ def _is_restless(run: TrackedJob, now: int) -> bool:
     settled = run.mutable_copy()  # the tracker takes in the latest events only when time goes on
     settled.recompute_stage_and_demand(now)
     return settled.whole_life().state is LifeState.WAITING
-
-
-def _subject_of(run: TrackedJob) -> str:
-    """A Pod belongs to the group that it names, even before that group exists."""
-    pod = run.pods.get(run.subject)
-    return run.subject if pod is None or pod.group is None else f"{POD_GROUP.name}/{pod.group}"
 
 
 def _qualified_subject_of(payload: ev.Payload) -> tuple[str, ...]:

@@ -1,21 +1,11 @@
 """The life of a job and its periods, as answers have them."""
 
-import enum
-
 import msgspec
 
 from ganger.domain.answers import JsonFields
 from ganger.interpreting.findings.finding import Outlook
+from ganger.interpreting.workloads.lives.activity import PeriodActivity
 from ganger.interpreting.workloads.lives.ending import LifeState
-
-
-class PeriodActivity(enum.StrEnum):
-    """What a job does in a period."""
-
-    WAITING = "waiting"
-    RUNNING = "running"
-    SUSPENDED = "suspended"
-    IDLE = "idle"
 
 
 class PeriodCause(JsonFields, msgspec.Struct, frozen=True, kw_only=True):
@@ -64,7 +54,9 @@ class Life(JsonFields, msgspec.Struct, frozen=True, kw_only=True, rename="camel"
     """`waiting`, `running`, `suspended`, `succeeded`, `failed`, `deleted`, or in an observed cluster
     `unknown`. A job that has succeeded or failed keeps that state when it is deleted."""
     waited_seconds: int
-    """The length of all periods in which it waited."""
+    """The length of all periods in which it waited, without `teardownSeconds`."""
+    teardown_seconds: int
+    """How long it waited after a run, if it ended within 11 minutes of that run. No total counts this."""
     ran_seconds: int
     """The length of all periods in which it ran."""
     periods: tuple[LifePeriod, ...]

@@ -1,6 +1,6 @@
 """Turns the life of a job into its periods.
 
-The `standings` of a `JobLife` say when the job waited, ran and was suspended. Here each of these times gets
+The `periods` of a `JobLife` say when the job waited, ran and was suspended. Here each of these times gets
 its position, a wait is cut by `waits.py`, and each rejection and victim goes to the period that had begun by
 its position. Nothing here may look further ahead than `finality.py` allows.
 """
@@ -8,14 +8,13 @@ its position. Nothing here may look further ahead than `finality.py` allows.
 from bisect import bisect, bisect_left
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
-from itertools import chain, groupby, pairwise, zip_longest
+from itertools import chain, pairwise, zip_longest
 from operator import attrgetter
 from typing import Final, NamedTuple
 
 from ganger.audit.periods.blockers import Blockers
 from ganger.audit.periods.cutter import JobTurns, OwnEvent
 from ganger.audit.periods.examination import Examination, case_of_excerpt
-from ganger.audit.periods.items import PeriodActivity
 from ganger.audit.periods.log_times import LogTimes
 from ganger.audit.periods.rest_of_tree import lasting_changes_of_tree, root_above
 from ganger.audit.periods.sweep import BURST_US, Sweep
@@ -34,10 +33,10 @@ from ganger.history.logged_rejections import LoggedRejection, RejectionReader
 from ganger.history.times.moments import Moment
 from ganger.interpreting.findings.codes import Trait
 from ganger.interpreting.findings.finding import Effect, Finding, Outlook, Stage
-from ganger.interpreting.workloads.lives.activity import Activity
+from ganger.interpreting.workloads.lives.activity import PeriodActivity
 from ganger.interpreting.workloads.lives.ending import LifeState
 from ganger.interpreting.workloads.lives.runs import JobLife
-from ganger.interpreting.workloads.lives.standings import Standing
+from ganger.interpreting.workloads.lives.standings import JobPeriod, whole_periods
 from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
 from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.why.case.case import Case
@@ -74,6 +73,7 @@ class Period:
     victims: dict[str, None] = field(default_factory=dict)
     opening: Examination | None = None
     ending: LifeState | None = None
+    is_teardown: bool = False
     is_sketch: bool = False
 
     @property
@@ -94,7 +94,14 @@ class JobPeriods(NamedTuple):
         return max((self.now if period.until is None else period.until) - period.since, 0)
 
     def length_of(self, activity: PeriodActivity) -> int:
-        return sum(self.length(each) for each in self.periods if each.activity is activity)
+        return sum(
+            self.length(each) for each in self.periods if each.activity is activity and not each.is_teardown
+        )
+
+    @property
+    def teardown(self) -> int:
+        """Return the length of the waits that no total counts, since the job ended soon after a run."""
+        return sum(self.length(each) for each in self.periods if each.is_teardown)
 
     def period_at(self, position: int, at: int = LATEST) -> Period:
         """Return the period that had begun by an event, or else the first. There must be one.
@@ -210,16 +217,17 @@ class JobOutline:
 
     def _uncut_periods(self) -> Iterator[Period]:
         """Yield the waits, runs, suspensions and endings. A job that ends at once has a period, too."""
-        standings = list(self._life.standings)
-        if standings and standings[0].ending is not None:
-            standings.insert(0, Standing(standings[0].since, self._life.periods[0].activity))
-        steps, position = _steps_of(standings), self._history.events[0].position
+        steps, position = whole_periods(self._life.periods), self._history.events[0].position
+        if steps and steps[0].ending is not None:
+            steps.insert(0, JobPeriod(steps[0].since, self._life.counts[0].activity.told_as))
         for step, following in zip_longest(steps, steps[1:]):
             position = max(position, self._position_of(step))
             until = None if following is None else following.since
-            yield Period(step.activity, position, step.since, until, ending=step.ending)
+            yield Period(
+                step.activity, position, step.since, until, ending=step.ending, is_teardown=step.is_teardown
+            )
 
-    def _position_of(self, step: _Step) -> int:
+    def _position_of(self, step: JobPeriod) -> int:
         """Return the job's first event at a time, or for an ending its last; without one, the log's position.
 
         A rejection does not count. If the log has no event at that time, a later one has told of it.
@@ -229,7 +237,10 @@ class JobOutline:
         if own := [each.position for each in events[first:end] if each.reasons is None]:
             return own[0] if step.ending is None else own[-1]
         position = min(self._log.position_at(since), self.excerpt.last_position)
-        is_late = end < len(events) and (step.is_told_late or self._time_of(position) != since)
+        is_told_late = self._life.periods[
+            bisect_left(self._life.periods, since, key=attrgetter("since"))
+        ].is_told_late
+        is_late = end < len(events) and (is_told_late or self._time_of(position) != since)
         return events[end].position if is_late else position
 
     def _wait_at(self, index: int) -> Wait | None:
@@ -285,6 +296,7 @@ class JobOutline:
                 part.doubt or wait.doubt,
                 part.blockers,
                 opening=part.examination,
+                is_teardown=wait.is_teardown,
                 is_sketch=part.is_sketch,
             )
             for part in parts
@@ -293,26 +305,6 @@ class JobOutline:
         for period, following in pairwise(periods):
             period.until = following.since
         return periods
-
-
-class _Step(NamedTuple):
-    since: int
-    activity: PeriodActivity
-    ending: LifeState | None
-    is_told_late: bool
-
-
-def _steps_of(standings: Sequence[Standing]) -> list[_Step]:
-    steps = (_Step(each.since, _activity_of(each), each.ending, each.is_told_late) for each in standings)
-    return [next(alike) for _, alike in groupby(steps, attrgetter("activity", "ending"))]
-
-
-def _activity_of(standing: Standing) -> PeriodActivity:
-    if standing.ending is not None or standing.activity is Activity.IDLE:
-        return PeriodActivity.IDLE
-    if standing.activity < Activity.RUNS:
-        return PeriodActivity.WAITING
-    return PeriodActivity.RUNNING if standing.activity is Activity.RUNS else PeriodActivity.SUSPENDED
 
 
 def _lacks_quota(cause: Finding) -> bool:

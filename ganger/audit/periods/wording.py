@@ -3,11 +3,12 @@
 from collections.abc import Iterable
 from typing import Final
 
-from ganger.audit.periods.items import Life, LifePeriod, PeriodActivity, PeriodCause
+from ganger.audit.periods.items import Life, LifePeriod, PeriodCause
 from ganger.audit.periods.periods import MAX_EXAMINED_WAITS, JobPeriods, Period
 from ganger.audit.periods.waits import Doubt
 from ganger.domain.kube.phrase import Audience
 from ganger.domain.kube.times import SECOND, rfc3339_micro
+from ganger.interpreting.workloads.lives.activity import PeriodActivity
 
 _NOTES: Final = {
     Doubt.MANY_TURNS: "So much changed during a wait that ganger examined it only from time to time.",
@@ -22,6 +23,7 @@ def render_life(job: JobPeriods, audience: Audience) -> Life:
     return Life(
         state=job.state,
         waited_seconds=job.length_of(PeriodActivity.WAITING) // SECOND,
+        teardown_seconds=job.teardown // SECOND,
         ran_seconds=job.length_of(PeriodActivity.RUNNING) // SECOND,
         periods=tuple(render_period(each, audience) for each in job.periods),
         notes=tuple(note for doubt, note in _NOTES.items() if doubt in doubts),

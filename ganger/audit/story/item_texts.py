@@ -7,7 +7,6 @@ from typing import Final
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from ganger.audit.periods.items import PeriodActivity
 from ganger.audit.story.blocker_texts import name_blockers
 from ganger.audit.story.event_runs import EventRun
 from ganger.audit.story.items import LineKind, StoryItem, StoryLine
@@ -27,6 +26,7 @@ from ganger.interpreting.findings.finding import Finding
 from ganger.interpreting.findings.shown import render_finding
 from ganger.interpreting.findings.stops import JobStops
 from ganger.interpreting.workloads.jobs.registry import REPEATING_KINDS
+from ganger.interpreting.workloads.lives.activity import PeriodActivity
 from ganger.text.ages import format_two_units
 from ganger.why.answer.shown_changes import ChangeLine, change_lines, describe_search_limits, render_changes
 

@@ -29,7 +29,7 @@ def gang_timeline_of(cluster: ClusterView, job: Ref, position: int, possible: Ti
     excerpt = Excerpt(cluster, job).require_existing()
     history = next(each for each in excerpt.object_lifetimes if each.events[0].position > span.after)
     created = possible.clamp(history.events[0].at)
-    waits = (each for each in PastJob(excerpt).job_life(history).as_seen().periods if each.is_wait)
+    waits = (each for each in PastJob(excerpt).job_life(history).periods if each.is_wait)
     ends = [created, *(each.until for each in waits), *(parse_rfc3339(each.time) for each in attempts[-1:])]
     end = max(min(max(ends), cluster.log.head().at), created)
     return GangTimeline(created, attempts, chart_window_around_wait(created, end, possible))

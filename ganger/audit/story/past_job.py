@@ -8,7 +8,6 @@ from typing import Final
 
 from ganger.audit.periods.blockers import rivals_at_end_of_wait
 from ganger.audit.periods.examination import Examination, as_its_attempt_saw_it, case_of_excerpt, examine
-from ganger.audit.periods.items import PeriodActivity
 from ganger.audit.periods.periods import JobPeriods, periods_of_job
 from ganger.audit.periods.rest_of_tree import root_above
 from ganger.audit.periods.sweep import Sweep
@@ -35,6 +34,7 @@ from ganger.interpreting.findings.changes import Blame
 from ganger.interpreting.findings.finding import Finding, Outlook, Stage
 from ganger.interpreting.findings.stops import JobStops
 from ganger.interpreting.workloads.jobs.registry import REPEATING_KINDS
+from ganger.interpreting.workloads.lives.activity import PeriodActivity
 from ganger.interpreting.workloads.lives.ending import LifeState
 from ganger.interpreting.workloads.lives.runs import JobLife
 from ganger.interpreting.workloads.read_scope import is_snapshot_without_history

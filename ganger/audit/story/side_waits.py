@@ -11,7 +11,6 @@ from dataclasses import replace
 from itertools import zip_longest
 
 from ganger.audit.periods.examination import Examination
-from ganger.audit.periods.items import PeriodActivity
 from ganger.audit.periods.periods import JobPeriods, Period
 from ganger.audit.story.endings import (
     GREW,
@@ -24,6 +23,7 @@ from ganger.audit.story.waits import StoryWait, moment_of
 from ganger.domain.kube.times import LATEST
 from ganger.history.times.moments import Moment
 from ganger.interpreting.findings.finding import Stage
+from ganger.interpreting.workloads.lives.activity import PeriodActivity
 
 
 class SideWaits:

@@ -6,13 +6,13 @@ from typing import Final, NamedTuple
 
 from msgspec import structs
 
-from ganger.audit.periods.items import PeriodActivity
 from ganger.audit.periods.periods import JobPeriods
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.interpreting.describing.stop_words import how_often
-from ganger.interpreting.workloads.lives.activity import Activity
+from ganger.interpreting.workloads.lives.activity import Activity, PeriodActivity
 from ganger.interpreting.workloads.lives.ending import LifeState
-from ganger.interpreting.workloads.lives.runs import JobLife, SteadyPeriod, length_of
+from ganger.interpreting.workloads.lives.runs import JobLife, length_of
+from ganger.interpreting.workloads.lives.standings import SteadyPeriod
 from ganger.text.ages import format_two_units
 
 _USUAL_STARTUP_US: Final = 10 * SECOND
@@ -34,8 +34,7 @@ def summarize_life(job: JobPeriods, life: JobLife, *, known_since: int | None = 
     ran = known.length_of(PeriodActivity.RUNNING)
     if known_since is not None and waited + ran < SECOND:
         return
-    in_hindsight, life = life, life.as_seen()
-    runs = life.runs() or in_hindsight.runs()  # a run without a length is no period
+    runs = life._replace(counts=life.periods).runs() or life.runs()  # a run without a length is no period
     is_waiting = job.state is LifeState.WAITING
     if life.started is not None and not runs and not is_waiting:
         yield "It started, but the log shows no time in which all its Pods ran"
@@ -45,10 +44,9 @@ def summarize_life(job: JobPeriods, life: JobLife, *, known_since: int | None = 
     wait = _describe_wait(waited, _parts_of_wait(life, waits, begin, job.now, notable), is_waiting=is_waiting)
     starts = sum(run.ended >= begin for run in runs)
     run = _describe_run(ran, starts, is_running=job.state is LifeState.RUNNING)
-    first, last = job.periods[0].activity, job.periods[-1].activity
-    was_taken_down = any(each.activity is Activity.LACKS_PODS for each in waits[-1:])
-    ends_in_wait = last is PeriodActivity.WAITING and not was_taken_down
-    waited_after_run = first is PeriodActivity.RUNNING or ends_in_wait
+    first, last = job.periods[0], job.periods[-1]
+    ends_in_wait = last.activity is PeriodActivity.WAITING and not last.is_teardown
+    waited_after_run = first.activity is PeriodActivity.RUNNING or ends_in_wait
     if is_waiting or (run and wait and waited_after_run):
         clauses = [run, wait]
     elif known_since is not None:  # it may have waited and run before the log began
@@ -61,6 +59,8 @@ def summarize_life(job: JobPeriods, life: JobLife, *, known_since: int | None = 
     if partly >= notable and not any(life.waits_after_stops()):
         span = "During that wait" if partly == waited else f"For {format_two_units(partly)}"
         yield f"{span}, only some of its Pods had nodes"
+    if job.teardown >= notable:
+        yield f"It ended {format_two_units(job.teardown)} after it lost its Pods, which is no wait"
     suspended = known.length_of(PeriodActivity.SUSPENDED)
     if suspended >= SECOND and job.state is not LifeState.SUSPENDED:
         yield f"It was suspended for {format_two_units(suspended)}"

@@ -8,7 +8,6 @@ from typing import Final
 
 from msgspec import UNSET
 
-from ganger.audit.periods.items import PeriodActivity
 from ganger.audit.periods.periods import JobPeriods, Period
 from ganger.audit.periods.sweep import BURST_US
 from ganger.audit.story.endings import (
@@ -27,6 +26,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.history.times.moments import Moment
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Finding, Stage
+from ganger.interpreting.workloads.lives.activity import PeriodActivity
 from ganger.store.chain import StoredEvent
 
 _USUAL_DELAY_US: Final = 10 * SECOND

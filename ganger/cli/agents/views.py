@@ -7,7 +7,7 @@ from typing import Final
 from msgspec import to_builtins
 from msgspec.structs import replace
 
-from ganger.audit.periods.items import Life, PeriodActivity
+from ganger.audit.periods.items import Life
 from ganger.audit.story.items import StoryItem
 from ganger.changes.items import Changes, ListedOperation
 from ganger.changes.wording import (
@@ -42,6 +42,7 @@ from ganger.cli.text.whatif import describe_start_shift, kueue_admission_lines, 
 from ganger.cli.text.whatif_headline import summary_line
 from ganger.domain import events as ev
 from ganger.domain.kube.times import SECOND, parse_rfc3339
+from ganger.interpreting.workloads.lives.activity import PeriodActivity
 from ganger.quota.listing import QuotaJob, QuotaQueue
 from ganger.report.summary import summary_sentences
 from ganger.report.totals import Report, ReportGroup

@@ -258,7 +258,7 @@ class PastPods:
             for life in self._lives
             if self._bindings[life.uid] < before and self._ends.get(life.uid, MAX_POSITION) > after
         ]
-        periods = job_life(lives, [DatedDemand(needs=max(needed, 1))], created=0).periods
+        periods = job_life(lives, [DatedDemand(needs=max(needed, 1))], created=0).counts
         bindings = {life.bound for life in lives if self._bindings[life.uid] > after}
         starts = [
             each.since for each in periods if each.activity is Activity.STARTS and each.since in bindings

@@ -324,7 +324,7 @@ def test_ending_stays_in_the_list_if_the_gang_gets_a_second_round(live):
     assert [each[2:] for each in whole] == [("running", "running"), ("succeeded", None)] * 2
 
 
-def test_slow_teardown_is_the_same_wait_in_the_periods_and_in_the_text(live):
+def test_a_teardown_stays_in_the_periods_but_counts_in_no_total(live):
     live.apply(*gang("g", 1)).wait(600)
     live.delete("Pod/default/g-0", grace=0).wait(60)
     sent = listed(live)
@@ -334,8 +334,12 @@ def test_slow_teardown_is_the_same_wait_in_the_periods_and_in_the_text(live):
 
     assert listed(live)[:-1] == sent
     assert [each.activity for each in story.life.periods] == ["running", "waiting"]
-    assert (story.life.waited_seconds, story.life.ran_seconds) == (60, 600)
-    assert story.summary == "was deleted.\nIt ran for 10m, and waited 1m for missing Pods"
+    assert (story.life.waited_seconds, story.life.teardown_seconds, story.life.ran_seconds) == (0, 60, 600)
+    end = list_periods(SharedPeriodList(live.cluster, is_complete=True), PeriodFilter()).page.items[-1]
+    assert end.teardown_since == story.life.periods[-1].since
+    assert story.summary == (
+        "was deleted.\nIt started at once, and ran for 10m. It ended 1m after it lost its Pods, which is no wait"
+    )
     assert story.items[-2].text.endswith("waited 1m. Cause at the time: it has no Pods left")
 
 

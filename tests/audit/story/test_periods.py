@@ -96,8 +96,10 @@ def test_periods_follow_each_other_and_match_the_report(
     end = now if row.ended is None else row.ended
     busy = [each for each in periods if each.activity is not Activity.IDLE]
     assert all(row.created <= each.since <= min(each.until, now) <= end for each in busy)
-    assert length_of((each for each in busy if each.is_wait), now) == sum(row.lifecycle.wait_durations(now))
-    assert length_of((each for each in busy if not each.is_wait), now) == end - (row.started or end)
+    assert length_of((each for each in busy if each.is_wait), now) == sum(row.known_wait(now))
+    assert length_of((each for each in busy if each.activity is Activity.RUNS), now) == end - (
+        row.started or end
+    )
     if ending:
         assert not any("at least" in each for each in (story.summary, *(one.text for one in story.items)))
 

@@ -35,7 +35,7 @@ def test_story_has_one_row_per_phase_of_gang_lifecycle(world):
         world.delete(POD, name, wait=3)
     world.delete(POD_GROUP, "g")
     assert world.texts() == [
-        "It waited 3m36s, and ran for 3m20s",
+        "It waited 3m30s, and ran for 3m20s",
         "created: gang, minCount 3; waited 30s. Cause at the time: no Pod names it as its group",
         "3 Pods were created (over 2m); waited 2m. Cause at the time: it needs 3 Pods, and only 1 exists",
         (

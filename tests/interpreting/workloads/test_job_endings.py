@@ -58,12 +58,12 @@ CASES = {
         "waiting",
     ),
     "a second round": ([*pair(SUCCEEDS), *pair((), 15, None, None)], GANG, None, "waiting"),
-    "a spare Pod is left": ([*pair(SUCCEEDS), pod("c", 0)], GANG, None, "waiting"),
+    "a spare Pod is left": ([*pair(SUCCEEDS), pod("c", 0)], GANG, None, ending(10, "succeeded")),
     "the spare Pod is deleted": (
         [*pair(SUCCEEDS), pod("c", 0, None, 20, IS_DELETED)],
         GANG,
         None,
-        ending(20, "succeeded"),
+        ending(10, "succeeded"),
     ),
     "deleted while a spare Pod runs": (
         [*pair(SUCCEEDS), pod("c", 0, 1, 60, IS_DELETED)],

@@ -58,7 +58,10 @@ def test_a_run_ends_at_its_stop_and_a_suspension_ends_the_wait():
     stop = Stop(at=10 * MINUTE, cause=StopCause.NODE_LOST, ended_uids=("a",))
     demands = [wants(1), wants(1, since=20, is_held=True, is_paused=True), wants(1, since=50)]
     life = job_life(
-        [pod("a", 0, 1, 15), pod("b", 15, None, 20), pod("c", 50, 52)], demands, [stop], created=0
+        [pod("a", 0, 1, 15, node_lost=stop.at), pod("b", 15, None, 20), pod("c", 50, 52)],
+        demands,
+        [stop],
+        created=0,
     )
     assert [(run.size, run.waited // MINUTE, run.stops) for run in life.runs()] == [
         (1, 1, (stop,)),

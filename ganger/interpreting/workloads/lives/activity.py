@@ -1,10 +1,20 @@
 """What a job can be doing."""
 
 import enum
+from typing import Final
+
+
+class PeriodActivity(enum.StrEnum):
+    """What a job does in a period."""
+
+    WAITING = "waiting"
+    RUNNING = "running"
+    SUSPENDED = "suspended"
+    IDLE = "idle"
 
 
 class Activity(enum.IntEnum):
-    """What a job does in a period. The first three are waits."""
+    """What a job does, in more detail. The first three are waits."""
 
     LACKS_PODS = 0
     """It has lost Pods, which are not replaced yet."""
@@ -15,3 +25,14 @@ class Activity(enum.IntEnum):
     RUNS = 3
     SUSPENDED = 4
     IDLE = 5
+
+    @property
+    def told_as(self) -> PeriodActivity:
+        return _TOLD_AS.get(self, PeriodActivity.WAITING)
+
+
+_TOLD_AS: Final = {
+    Activity.RUNS: PeriodActivity.RUNNING,
+    Activity.SUSPENDED: PeriodActivity.SUSPENDED,
+    Activity.IDLE: PeriodActivity.IDLE,
+}

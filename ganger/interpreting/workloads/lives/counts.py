@@ -4,7 +4,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
 
 from ganger.domain.kube.times import LATEST
-from ganger.interpreting.findings.stops import Stop
 from ganger.interpreting.workloads.lives.demand import DatedDemand
 from ganger.interpreting.workloads.lives.members import members_of
 from ganger.interpreting.workloads.lives.pod_life import PodLife
@@ -19,7 +18,6 @@ The last two are 1 while a tree lacks its minimum of bound Pods, and of running 
 def count_changes(
     pods: Sequence[PodLife],
     demands: Sequence[DatedDemand],
-    stops: Sequence[Stop],
     minimums: Sequence[GroupMinimum],
     created: int,
 ) -> dict[int, list[int]]:
@@ -28,12 +26,12 @@ def count_changes(
     A moment is twice a time. What ends at the time of its beginning ends a moment later, so that it counts.
     """
     changes = {2 * created: [0] * len(COUNTERS)}
-    latest_ends = {uid: stop.at for stop in stops for uid in stop.ended_uids}
+    latest_ends: dict[str, int] = {}
     spans = [(DEMAND, each.since, LATEST) for each in demands[1:]]
     if any(pod.ended is not None for pod in pods):
         for member in members_of(pods):
             for pod, replacement in pairwise(member):  # the log may have seen its end late
-                latest_ends[pod.uid] = min(replacement.created, latest_ends.get(pod.uid, LATEST))
+                latest_ends[pod.uid] = replacement.created
             spans += _spans_between_pods(member, latest_ends)
     for pod in pods:
         spans += _spans_of_pod(pod, _end_of(pod, latest_ends))

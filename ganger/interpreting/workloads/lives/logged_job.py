@@ -80,7 +80,7 @@ class LoggedJob:
         """Return the job's life. It has no periods if the events show neither a part nor a Pod."""
         created = min([self._created, *(pod.created for pod in pods)])
         if created == LATEST:
-            return JobLife((), None, None, stops, self.reported)
+            return JobLife((), None, None, stops)
         ran = reported_start(self._parts.values())
         return job_life(
             pods,
@@ -90,7 +90,6 @@ class LoggedJob:
             minimums=self._minimums,
             reported=self.reported,
             ran=ran,
-            with_standings=True,
         )
 
     @property

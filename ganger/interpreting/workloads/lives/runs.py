@@ -1,25 +1,27 @@
 """Turns the lives of a job's Pods into the job's runs, with their size, waits and stops.
 
-The Pods are counted at each time at which a count changes. A Pod that has succeeded counts as running, and a
-Pod that went down in a stop counts only until that stop, however long it takes to end.
+The Pods are counted at each time at which a count changes. A Pod that has succeeded counts as running.
+`standings.py` then settles these counts into the periods that every view shows.
 
-1. A job waits from its creation until the Pods that it needs run at the same time.
+1. A job waits from its creation until the Pods that it needs run at the same time. While a user has suspended
+   it, it does not wait.
 2. It then runs until it falls below what it needs, or has no running Pod. Without a minimum, it does not
    need the Pods that it wants after scaling up, and the Pod of a further completion only needs a node.
    But a gang whose minCount grows with its job needs them all.
    A service that loses some of its Pods without a stop, as in a rollout, goes on running.
-3. After that it waits again, unless a user has suspended it, or it is only being taken down.
+3. After that it waits again.
 4. It ends as its status reports. Otherwise its Pods tell: it has succeeded if those that it needs have, and
-   none is left. It has failed if a Pod has, and the others have ended by themselves. Else it ends with the
-   deletion of its objects. A group that has lost all its Pods waits, unless an owner decides for it.
+   none is left but spare Pods that do not run, and that no controller needs. It has failed if a Pod has, and
+   the others have ended by themselves. Else it ends with the deletion of its objects. A group that has lost
+   all its Pods waits, unless an owner decides for it.
 """
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Sequence
+from functools import partial
 from itertools import groupby, takewhile
 from typing import Final, NamedTuple
 
-import msgspec
 from msgspec.structs import replace
 
 from ganger.domain.kube.times import LATEST, SECOND
@@ -29,6 +31,7 @@ from ganger.interpreting.workloads.lives.counts import (
     ACTIVE,
     COUNTERS,
     DEMAND,
+    RUNNING,
     SUCCEEDED,
     TREE_SHORT,
     TREE_UNBOUND,
@@ -38,7 +41,7 @@ from ganger.interpreting.workloads.lives.demand import DatedDemand
 from ganger.interpreting.workloads.lives.ending import Ending, LifeState
 from ganger.interpreting.workloads.lives.members import members_of
 from ganger.interpreting.workloads.lives.pod_life import PodLife
-from ganger.interpreting.workloads.lives.standings import Standing, ended_with_its_node, settled_standings
+from ganger.interpreting.workloads.lives.standings import SteadyPeriod, ended_with_its_node, settled_periods
 from ganger.interpreting.workloads.lives.trees import GroupMinimum
 
 ONE_POD_IS_ENOUGH: Final = (DatedDemand(needs=1),)
@@ -47,23 +50,6 @@ _REACTION_US: Final = 60 * SECOND
 """A run that ends so soon after a stop has ended because of that stop."""
 _FIRST_PODS_US: Final = 2 * SECOND
 """Pods that were created so soon after their job have replaced no others."""
-
-
-class SteadyPeriod(msgspec.Struct, gc=False):
-    """A time in which a job's counts do not change. `until` is LATEST while it lasts.
-
-    `size` is how many Pods the job wants. `is_partial` means that some of them have nodes, and others not.
-    """
-
-    since: int
-    until: int
-    activity: Activity
-    size: int
-    is_partial: bool
-
-    @property
-    def is_wait(self) -> bool:
-        return self.activity < Activity.RUNS
 
 
 class Run(NamedTuple):
@@ -88,16 +74,21 @@ class Run(NamedTuple):
 class JobLife(NamedTuple):
     """A job's periods, which follow each other without a gap.
 
-    `bound` is when the Pods that it needs first had nodes, and `started` when they first ran. A job that
-    has an `ending` is idle from that time on. It has `standings` only if they were asked for.
+    `bound` is when the Pods that it needs first had nodes, and `started` when they first ran. `counts` are
+    its periods before they were settled, of which some have no length.
     """
 
     periods: Sequence[SteadyPeriod]
     bound: int | None
     started: int | None
     stops: Sequence[Stop]
-    ending: Ending | None
-    standings: Sequence[Standing] = ()
+    counts: Sequence[SteadyPeriod] = ()
+
+    @property
+    def ending(self) -> Ending | None:
+        """Return how the job has ended. It is dated to when the job last wanted Pods."""
+        state, over = self.periods[-1].ending if self.periods else None, self.over
+        return None if state is None or over is None else Ending(over, state)
 
     @property
     def state(self) -> LifeState:
@@ -112,7 +103,10 @@ class JobLife(NamedTuple):
     @property
     def over(self) -> int | None:
         """Return since when the job wants no Pods any more; None if it does."""
-        return _idle_since(self.periods)
+        idle = takewhile(
+            lambda each: each.activity is Activity.IDLE or each.is_teardown, reversed(self.periods)
+        )
+        return min((each.since for each in idle), default=None)
 
     @property
     def waits_since(self) -> int | None:
@@ -120,22 +114,14 @@ class JobLife(NamedTuple):
         waits = takewhile(lambda each: each.is_wait, reversed(self.periods))
         return min((each.since for each in waits), default=None)
 
-    def as_seen(self) -> JobLife:
-        """Return this life with the periods of its standings, which are those of a story."""
-        ends = [*(each.since for each in self.standings[1:]), LATEST]
-        periods = [
-            SteadyPeriod(
-                each.since, until, Activity.IDLE if each.ending else each.activity, each.size, each.is_partial
-            )
-            for each, until in zip(self.standings, ends, strict=False)
-        ]
-        return self._replace(periods=periods)
-
     def runs(self) -> list[Run]:
+        """Return the runs, also those that a stop has ended in the instant in which they began."""
         runs: list[Run] = []
         pause: list[SteadyPeriod] = []
         first_stop = 0
-        for is_run, group in groupby(self.periods, lambda each: each.activity is Activity.RUNS):
+        for is_run, group in groupby(
+            self.counts, lambda each: each.activity is Activity.RUNS and not each.ending
+        ):
             periods = list(group)
             if not is_run:
                 pause = periods
@@ -200,11 +186,6 @@ def length_of(periods: Iterable[SteadyPeriod], now: int = LATEST) -> int:
     return sum(max(min(each.until, now) - each.since, 0) for each in periods)
 
 
-def _idle_since(periods: Sequence[SteadyPeriod]) -> int | None:
-    idle = takewhile(lambda each: each.activity is Activity.IDLE, reversed(periods))
-    return min((each.since for each in idle), default=None)
-
-
 def _time_of(stop: Stop) -> int:
     return stop.at
 
@@ -229,7 +210,6 @@ def job_life(
     reported: Ending | None = None,
     ran: int | None = None,
     started_by: int | None = None,
-    with_standings: bool = False,
 ) -> JobLife:
     """Return the life of a job. The first of its `demands` holds from its creation on.
 
@@ -240,34 +220,20 @@ def job_life(
         demands = ONE_POD_IS_ENOUGH
     if demands and demands[-1].has_controller:  # its own object says what it needs
         minimums = ()
-    changes = count_changes(pods, demands, stops, minimums, created)
+    ended = list(map(ended_with_its_node, pods))
+    changes = count_changes(ended, demands, minimums, created)
     sweep = _Sweep(pods, demands, stops, started_by)
-    for at, change in _in_order(changes, created, started_by):
-        sweep.add_period(at, change)
+    for at, change in _in_order(changes, created, started_by, None if reported is None else reported.at):
+        sweep.add_period(at, change, reported)
+    again = partial(job_life, pods, demands, stops, created=created, minimums=minimums)
     if sweep.started is None and ran is not None:
         first = min((pod.started for pod in pods if pod.started is not None), default=ran)
-        return job_life(
-            pods,
-            demands,
-            stops,
-            created=created,
-            minimums=minimums,
-            reported=reported,
-            started_by=first,
-            with_standings=with_standings,
-        )
-    life = sweep.finish(reported)
-    if not with_standings:
-        return life
-    if reported is not None and life.started is not None and life.started - reported.at <= SECOND:
-        reported = reported._replace(at=max(reported.at, life.started))  # a status has whole seconds
-    ended = list(map(ended_with_its_node, pods))  # only hindsight ends a Pod at any other stop
-    changes = count_changes(ended, demands, (), minimums, created)
-    sweep, standings = _Sweep(pods, demands, stops, started_by), []
-    for at, change in _in_order(changes, created, started_by, None if reported is None else reported.at):
-        sweep.add_period(at, change)
-        standings.append(sweep.standing(reported))
-    return life._replace(standings=list(settled_standings(standings, pods)))
+        return again(reported=reported, started_by=first)
+    if reported is not None and sweep.started is not None and 0 < sweep.started - reported.at <= SECOND:
+        return again(
+            reported=reported._replace(at=sweep.started), started_by=started_by
+        )  # it has whole seconds
+    return JobLife(settled_periods(sweep.periods, pods), sweep.bound, sweep.started, stops, sweep.periods)
 
 
 def _in_order(
@@ -280,7 +246,7 @@ def _in_order(
 
 
 class _Success(NamedTuple):
-    """When the Pods that a job needs had succeeded, and none was left. `lost_spares`: others ended last."""
+    """When the Pods that a job needs had succeeded, and none ran. `lost_spares`: others ended last."""
 
     at: int
     lost_spares: bool
@@ -307,12 +273,14 @@ class _Sweep:
         self._first_size = 0
         self._most_done = 0
         """The most Pods that have run or succeeded at once."""
-        self._periods: list[SteadyPeriod] = []
+        self.periods: list[SteadyPeriod] = []
         self._emptied = 0
         """When its last active Pod ended."""
         self._success: _Success | None = None
+        self._later_pods = 0
+        """The Pods that were created after its success. If they are enough, they begin another round."""
 
-    def add_period(self, at: int, changes: Sequence[int]) -> None:
+    def add_period(self, at: int, changes: Sequence[int], reported: Ending | None) -> None:
         self._counts = [count + change for count, change in zip(self._counts, changes, strict=True)]
         active, bound, running, succeeded, *_ = self._counts
         demand = self._demand
@@ -327,16 +295,16 @@ class _Sweep:
         elif running and demand.is_service and self._is_rollout(at):
             self._most_done = running + succeeded
             activity = Activity.RUNS
-        elif self._success is not None and active < needed and not demand.is_paused:
+        elif self._success is not None and min(active, self._later_pods) < needed and not demand.is_paused:
             activity = Activity.IDLE
         else:
             activity = self._activity_between_runs(demand, has_nodes=has_nodes)
-        if demand.is_paused or demand.is_scaled_to_zero:
-            self._backdate_pause(activity, at)
-        if self._periods:
-            self._periods[-1].until = at
+        if self.periods:
+            self.periods[-1].until = at
         is_partial = bound > 0 and (bound < active or not has_nodes)
-        self._periods.append(SteadyPeriod(at, LATEST, activity, demand.wanted or active, is_partial))
+        self.periods.append(SteadyPeriod(at, LATEST, activity, demand.wanted or active, is_partial))
+        ending = self._ending(reported if reported is not None and reported.at <= at else None)
+        self.periods[-1].ending = None if ending is None else ending.state
 
     def _have_nodes(self, needed: int) -> bool:
         _, bound, _, succeeded, *_ = self._counts
@@ -355,16 +323,20 @@ class _Sweep:
 
     def _note_success(self, at: int, changes: Sequence[int], demand: DatedDemand, needed: int) -> None:
         """A further Pod takes a success back only if an owner has made it, as for a further completion."""
-        active = self._counts[ACTIVE]
-        if active and (self._has_owned_pods or demand.has_controller or not demand.needs):
+        active, _, running, *_ = self._counts
+        self._later_pods += max(changes[ACTIVE], 0)
+        needs_every_pod = self._has_owned_pods or demand.has_controller or not demand.needs
+        if active and needs_every_pod:
             self._success = None
-        if active or not changes[ACTIVE]:
             return
-        self._emptied = at
+        if not active and changes[ACTIVE]:
+            self._emptied = at
+        if running or not (changes[SUCCEEDED] > 0 or changes[RUNNING] or (changes[ACTIVE] and not active)):
+            return
         lost_spares = changes[SUCCEEDED] <= 0
         is_enough = self._run_or_have_succeeded(needed) and (demand.has_minimum or not lost_spares)
         if self._success is None and is_enough and not demand.is_service:
-            self._success = _Success(at, lost_spares)
+            self._success, self._later_pods = _Success(at, lost_spares), 0
 
     def _lacks_node_for_next_completion(self, demand: DatedDemand) -> bool:
         active, bound, _, succeeded, *_ = self._counts
@@ -372,21 +344,10 @@ class _Sweep:
 
     def _is_rollout(self, at: int) -> bool:
         """Whether a running service lacks Pods for another reason than a stop."""
-        if not (self._periods and self._periods[-1].activity is Activity.RUNS):
+        if not (self.periods and self.periods[-1].activity is Activity.RUNS):
             return False
-        return not self._was_stopped(at, at)
-
-    def _was_stopped(self, since: int, until: int) -> bool:
-        """Whether a stop came in a period, or just before it."""
-        earlier = bisect_left(self._stops, since - _REACTION_US, key=_time_of)
-        return earlier < bisect_right(self._stops, until + SECOND, key=_time_of)
-
-    def _backdate_pause(self, pause: Activity, at: int) -> None:
-        """Let a user's pause begin when the Pods were deleted, since the log may have seen it late."""
-        before = list(takewhile(lambda each: each.activity is Activity.LACKS_PODS, reversed(self._periods)))
-        if before and not self._was_stopped(before[-1].since, at):
-            for period in before:
-                period.activity = pause
+        earlier = bisect_left(self._stops, at - _REACTION_US, key=_time_of)
+        return earlier == bisect_right(self._stops, at + SECOND, key=_time_of)
 
     def _needed_pods(self, demand: DatedDemand) -> int:
         """Return how many Pods must run or have succeeded."""
@@ -403,7 +364,7 @@ class _Sweep:
         has_started = self.started is not None
         if demand.is_scaled_to_zero:
             return Activity.IDLE
-        if demand.is_paused and has_started:
+        if demand.is_paused:
             return Activity.SUSPENDED
         if has_nodes and running < bound:
             return Activity.STARTS
@@ -411,33 +372,19 @@ class _Sweep:
             return Activity.LACKS_NODES
         return Activity.LACKS_PODS if self._most_done and not has_nodes else Activity.IDLE
 
-    def standing(self, reported: Ending | None) -> Standing:
-        """Return how the job stands in the last period so far."""
-        last = self._periods[-1]
-        ending = self._ending(reported if reported is not None and reported.at <= last.since else None)
-        state = None if ending is None else ending.state
-        return Standing(last.since, last.activity, state, last.size, last.is_partial)
-
     @property
     def _demand(self) -> DatedDemand:
         return self._demands[self._counts[DEMAND]]
 
     def _pods_so_far(self) -> list[PodLife]:
-        now = self._periods[-1].since
+        now = self.periods[-1].since
         return [pod for pod in self._pods if pod.created <= now]
-
-    def finish(self, reported: Ending | None) -> JobLife:
-        ending = self._ending(reported)
-        periods = self._periods if ending is None else self._periods_until(ending.at)
-        if ending is not None and (idle_since := _idle_since(periods)) is not None:
-            ending = ending._replace(at=idle_since)
-        return JobLife(periods, self.bound, self.started, self._stops, ending)
 
     def _ending(self, reported: Ending | None) -> Ending | None:
         """Return how the job ended, and a time by which it had. The first rule that applies decides."""
         if reported is not None and reported.is_result:
             return reported
-        last = self._periods[-1]
+        last = self.periods[-1]
         demand = self._demand
         ending = reported
         if ending is None and self._has_ended_with_its_pods():
@@ -490,18 +437,3 @@ class _Sweep:
             return False
         pods = self._pods_so_far()
         return bool(pods) and all(pod.has_succeeded for pod in pods)
-
-    def _periods_until(self, over: int) -> list[SteadyPeriod]:
-        """Return the periods. A job that ends soon after it has lost Pods has not waited for new Pods."""
-        over = max(over, self.started or self._periods[0].since)
-        periods = [each for each in self._periods if each.since <= over]
-        periods[-1].until = over
-        last = list(takewhile(_is_taken_down, reversed(periods)))
-        if length_of(each for each in last if each.is_wait) <= SLOW_END_US:
-            for period in (each for each in last if each.activity is Activity.LACKS_PODS):
-                period.activity = Activity.IDLE
-        return [*periods, SteadyPeriod(over, LATEST, Activity.IDLE, 0, is_partial=False)]
-
-
-def _is_taken_down(period: SteadyPeriod) -> bool:
-    return period.activity in (Activity.LACKS_PODS, Activity.IDLE) or period.since == period.until

@@ -17,7 +17,8 @@ from ganger.interpreting.findings.stops import Stop, StopCause, StopDetail, Stop
 from ganger.interpreting.workloads.lives.activity import Activity
 from ganger.interpreting.workloads.lives.demand import DatedDemand
 from ganger.interpreting.workloads.lives.pod_life import LOG_DELAY_US, PodLife
-from ganger.interpreting.workloads.lives.runs import SteadyPeriod, job_life
+from ganger.interpreting.workloads.lives.runs import job_life
+from ganger.interpreting.workloads.lives.standings import SteadyPeriod
 
 _TAKEDOWN_US: Final = 60 * SECOND
 """A job that is being taken down can outlast its Pods by this time, as in a deleted namespace."""
@@ -161,7 +162,7 @@ class _JobWithDeletions:
             for life in self._lives
         ]
         demands = [replace(each, is_service=False) for each in self._demands]
-        return job_life(lives, demands, created=lives[0].created).periods
+        return job_life(lives, demands, created=lives[0].created).counts
 
 
 def _has_time(ascending: Sequence[int], since: int, until: int) -> bool:
