@@ -50,6 +50,11 @@ class ServedCluster:
         """Whether this server has written or seen a commit that the readers' State lacks. Needs no query."""
         return self.cluster.position < self.cluster.log.seen.head.position
 
+    @property
+    def has_events(self) -> bool:
+        """Whether this server knows of an event in the log. Needs no query."""
+        return self.cluster.position > 0 or self.is_behind
+
     def catch_up(self) -> None:
         """Fold the commits that the readers' State is known to lack. Raises StoreError."""
         if self.is_behind:
@@ -121,7 +126,7 @@ async def _resolve_cluster(request: Request, *, must_exist: bool) -> ServedClust
     clusters: ClusterOpener = request.app.state.clusters
     name = request.scope.get(CLUSTER_KEY, clusters.default)
     served = clusters.get_if_open(name)
-    if served is None or (must_exist and served.cluster.position == 0 and not served.is_behind):
+    if served is None or (must_exist and not served.has_events):
         opening = partial(clusters.open, name, must_exist=must_exist)
         served = await asyncio.get_running_loop().run_in_executor(clusters.openers, opening)
     return served.as_user(user_access_of(request).user)

@@ -73,7 +73,7 @@ class FastPath:
             return None
         if scope["method"] == "POST" and name is None:
             return _make_create_handler(served, resource, namespace)
-        if scope["method"] == "GET" and name is not None and served.cluster.position:
+        if scope["method"] == "GET" and name is not None and served.has_events:
             return _make_get_handler(served, resource, namespace, name)
         return None
 
