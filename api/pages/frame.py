@@ -47,7 +47,7 @@ from ganger.history.group_origins import GroupOrigins
 from ganger.history.recent_versions import is_dump
 from ganger.history.timeline import TimeWindow
 from ganger.history.times.moments import MOMENT_FORMS, Moment
-from ganger.history.times.present import default_period_end
+from ganger.history.times.present import simulation_end_time
 from ganger.interpreting.workloads.jobs.registry import READERS
 from ganger.interpreting.workloads.read_kinds.kueue import CLUSTER_QUEUE
 from ganger.interpreting.workloads.read_scope import scope_of, summarize_missing_rights
@@ -161,9 +161,9 @@ class PageFrame:
         self.has_workloads = self._values["has_workloads"] = bool(queues)
         if state.observed is not None and self.sees_all:  # they can quote files and kubectl
             self._values["unread"] = summarize_missing_rights(state.observed.lacks, scope_of(state))
-        is_over = at is None and default_period_end(cluster, now) < now
-        self._values["ended"] = rfc3339(state.at) if is_over else None
-        self.names.today = self._values["today"] = rfc3339(state.at if is_over else now)
+        is_over = at is None and now == simulation_end_time(cluster)
+        self._values["ended"] = rfc3339(now) if is_over else None
+        self.names.today = self._values["today"] = rfc3339(now)
 
     def may_read_events(self) -> bool:
         """Return True if the user may follow a link to an event. It can block."""

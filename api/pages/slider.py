@@ -34,6 +34,7 @@ from ganger.history.timeline import (
     window_from_log_start_to_now,
 )
 from ganger.history.times.decisions import start_of_decision
+from ganger.history.times.present import simulation_end_time
 from ganger.report.finished_jobs import JobSums
 from ganger.report.projection import ProjectionStopped
 from ganger.worker.cluster_view import ClusterView
@@ -59,6 +60,8 @@ def _timeline_template_values(
 ) -> dict[str, object]:
     cluster = served.cluster
     head, possible = cluster.log.head(), window_from_log_start_to_now(cluster)
+    if simulation_end_time(cluster):  # the chart needs room to show the state after the last event
+        possible = TimeWindow(possible.begin, cluster.clock.now())
     whole = chart_window_of_log(cluster, possible)
     if head.at == whole.begin and page.has_queues:
         return _backlog_chart_values_of_dump(request, served, page)

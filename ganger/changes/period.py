@@ -12,7 +12,7 @@ from ganger.history.lasting_changes import may_hide_changes
 from ganger.history.recent_versions import is_dump
 from ganger.history.timeline import DAY
 from ganger.history.times.moments import Moment, log_start_time
-from ganger.history.times.present import default_period_end, present_time, recorder_stop_time
+from ganger.history.times.present import present_time, recorder_stop_time
 from ganger.interpreting.describing.event_summaries import describe_watch_gap
 from ganger.interpreting.findings.changes import Operation
 from ganger.interpreting.workloads.lives.pod_life import LOG_DELAY_US
@@ -49,7 +49,7 @@ def case_at_end(cluster: ClusterView, since: Moment | None, until: Moment | None
         if is_dump(cluster, cluster.state):
             raise BadRequest(NO_HISTORY)
         if until is None:
-            end = default_period_end(cluster, present_time(cluster), since and since.now)
+            end = present_time(cluster, since and since.now)
             return Case(cluster, cluster.state.fork(share_pods=False), end, NO_JOB)
     state = cluster.last_readable_state(until.position)
     return Case(cluster, state, until.now if state.position == until.position else state.at, NO_JOB)

@@ -28,7 +28,7 @@ from ganger.history.lookup.find import with_date_of_cut
 from ganger.history.namesakes import NameSpan, span_of_name
 from ganger.history.node_users import NodesHeld, attempts_and_node_users_of
 from ganger.history.times.moments import Moment, log_start_time
-from ganger.history.times.present import default_period_end, present_time, stopped_recorder_notes
+from ganger.history.times.present import present_time, stopped_recorder_notes
 from ganger.interpreting.describing.contention import wait_start_time
 from ganger.store.chain import StoredEvent
 from ganger.store.errors import DamagedEvent
@@ -155,7 +155,7 @@ def build_timeline(
 ) -> Timeline:
     """Sample the cluster's usage at up to `points` times between `since` and `until`.
 
-    Samples fall on round times, plus the end. `until` defaults to `default_period_end`, and `since` to a day
+    Samples fall on round times, plus the end. `until` defaults to `present_time`, and `since` to a day
     earlier, or to the start of the log.
 
     If `about` names an object, the range defaults to its first and last event (open-ended while it waits).
@@ -286,9 +286,7 @@ def _resolve_time_range(cluster: ClusterView, since: Moment | None, until: Momen
         with cluster.lock:
             cluster.refresh()
             state = cluster.state
-            end = Moment(
-                state.position, default_period_end(cluster, present_time(cluster), since and since.now)
-            )
+            end = Moment(state.position, present_time(cluster, since and since.now))
             totals = totals_of(state)
     else:
         past = cluster.last_readable_state(until.position)

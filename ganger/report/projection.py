@@ -23,7 +23,7 @@ from ganger.domain.kube.times import LATEST, SECOND, rfc3339
 from ganger.domain.state.state import State
 from ganger.history.gaps import gap_notes, gaps_between, has_lost_pods
 from ganger.history.timeline import window_from_log_start_to_now
-from ganger.history.times.present import default_period_end, is_imported_record, recorder_stop_time
+from ganger.history.times.present import is_imported_record, recorder_stop_time, simulation_end_time
 from ganger.interpreting.workloads.read_scope import SNAPSHOT_SOURCES, lacks_other_namespaces
 from ganger.report.cache_fold import (
     BLOCK_JOBS,
@@ -110,10 +110,9 @@ def build_projection(
     jobs.sort(key=attrgetter("created", "id"))
     logged = window_from_log_start_to_now(cluster)
     begin = logged.begin
-    now = logged.end if now is None else max(now, log.head().at)
+    end = logged.end if now is None else max(now, log.head().at)
     if is_imported_record(cluster) and not is_in_memory:  # no GPU-hours are known after its last event
-        now = log.head().at
-    end = default_period_end(cluster, now)
+        end = log.head().at
     notes = []
     is_past = at is not None and at < end
     if at is not None and is_past:
@@ -122,7 +121,7 @@ def build_projection(
     elif until is None or until > end:
         if end == recorder_stop_time(cluster):
             notes.append(f"Nothing has been recorded since {rfc3339(end)}, so the report ends there.")
-        elif end < now and any(job.ended is None for job in jobs):
+        elif end == simulation_end_time(cluster) and any(job.ended is None for job in jobs):
             notes.append(f"The simulation has had no event since {rfc3339(end)}, so the report ends there.")
     if is_list:
         begin = min([begin, *(each.created for each in jobs[:1])])

@@ -15,6 +15,7 @@ from support.running.observed import added, observed
 from support.running.record_writing import NOW, seen
 
 MINUTE = 60 * SECOND
+DAY = 1440 * MINUTE
 GANG = "namespaces/default/podgroups/g"
 OBJECTS = [node("n", gpu=1), group("g", 1), pod("g-0", gpu=8, group="g")]
 
@@ -63,6 +64,25 @@ def test_answers_of_a_simulation_follow_the_clock_without_new_events(api: Api) -
     for minutes in (8, 9):
         api.clock.advance_to(NOW + minutes * MINUTE)
         _assert_answers_count(api, minutes)
+
+
+def test_answers_of_a_simulation_that_is_over_end_at_its_last_event_until_it_goes_on(api: Api) -> None:
+    cluster = api.served.requests.cluster
+    cluster.apply(OBJECTS)
+    api.settle()
+    api.clock.advance_to(NOW + 8 * MINUTE)
+    cluster.apply([node("without-gpus")])
+    api.clock.advance_to(NOW + 3 * DAY)
+    _assert_answers_count(api, 8)
+    cursor = api.get(f"{GANGER_V1}/periods")["cursor"]
+    assert cursor.endswith(f".{NOW + 8 * MINUTE}"), "time alone can still begin periods after the last event"
+
+    cluster.apply([node("large", gpu=8)])
+    api.settle()
+    api.clock.advance_to(NOW + 3 * DAY + MINUTE)
+    life = api.get(f"{GANGER_V1}/{GANG}/history?view=story")["life"]
+    assert life["waitedSeconds"] == 3 * DAY // SECOND
+    assert api.get(f"{GANGER_V1}/periods?cursor={cursor}")["items"][-1]["state"] == life["state"]
 
 
 def test_story_on_a_page_of_the_past_counts_until_the_time_of_the_page(api: Api) -> None:

@@ -133,9 +133,10 @@ class SharedPeriodList:
         clock, present = cluster.clock.now(), present_time(cluster)  # first, so that no event is missing
         settled = None if self._is_complete else max(final_moment(cluster.log, clock), self._frontier.final)
         head = cluster.log.head()  # last, so that it has all events that are final
-        end = Moment(head.position, LATEST)
-        final = end if settled is None else min(end, settled)
-        return _Frontier(head.position, max(present, head.at), final)
+        now = max(present, head.at)
+        # If a log that is over goes on, time alone can have begun periods since its present.
+        final = Moment(head.position, LATEST) if settled is None else min(Moment(head.position, now), settled)
+        return _Frontier(head.position, now, final)
 
     def _watch_waits(self, roster: JobRoster) -> None:
         """Bring the watch of all waits up to the frontier, whichever namespaces this reader wants."""

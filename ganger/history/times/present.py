@@ -1,6 +1,9 @@
 """The "now" of a question: the time until which an answer counts, unless the user names another time.
 
 It is the time of the cluster's clock, but a record knows nothing of the time after its recorder stopped.
+And a simulation runs in a time of its own: once it is over, its jobs have not waited until today. If such a
+log goes on after all, the clock counts again, also for the time between.
+
 Typed ages such as `2h` count from `clock_time`. Writers and the metrics use the clock itself.
 """
 
@@ -21,11 +24,16 @@ _SIMULATION_REST_US: Final = 86_400 * SECOND
 """A simulation that has had no event for so long is taken to be over."""
 
 
-def present_time(cluster: ClusterView) -> int:
-    """Return the "now" of a question, in microseconds. Read it once for a request, and pass it on."""
+def present_time(cluster: ClusterView, since: int | None = None) -> int:
+    """Return the "now" of a question, in microseconds. Read it once for a request, and pass it on.
+
+    A period `since` a time after all that is known ends at the clock's time.
+    """
     if cluster.state.observed is None:
-        return cluster.clock.now()
-    return recorder_stop_time(cluster) or clock_time(cluster)
+        present = simulation_end_time(cluster) or cluster.clock.now()
+    else:
+        present = recorder_stop_time(cluster) or clock_time(cluster)
+    return cluster.clock.now() if since is not None and since > present else present
 
 
 def clock_time(cluster: ClusterView) -> int:
@@ -36,19 +44,13 @@ def clock_time(cluster: ClusterView) -> int:
     return cluster.clock.now()
 
 
-def default_period_end(cluster: ClusterView, now: int, since: int | None = None) -> int:
-    """Return the end of a period for which the user has named no end. It is usually `now`.
-
-    A simulation runs in a time of its own, so once it is over, its nodes have not stood idle until today.
-    A period that begins after all that is known ends at the clock's time.
-    """
-    state = cluster.state
-    is_simulation = state.observed is None and state.position > 0
-    is_over = is_simulation and now - state.at > _SIMULATION_REST_US
-    end = state.at if is_over else now
-    if since is not None and since > end:
-        return cluster.clock.now()
-    return end
+def simulation_end_time(cluster: ClusterView) -> int | None:
+    """Return the time of the last event of a simulation that is over; None for any other log."""
+    rests_since = cluster.clock.now() - _SIMULATION_REST_US
+    if cluster.state.observed is not None or cluster.state.at >= rests_since:
+        return None
+    head = cluster.log.head()  # another process may have gone on with it
+    return head.at if head.position and head.at < rests_since else None
 
 
 def is_imported_record(cluster: ClusterView) -> bool:

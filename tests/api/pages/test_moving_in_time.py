@@ -80,8 +80,7 @@ def test_each_way_to_another_time_keeps_the_filters(week, path):
     past = Controls(week.client.get(path, params=filters | {"at": NOW}).raise_for_status().text)
     assert sorted(past.form) == sorted((filters | {"at": NOW}).items())
     assert (urlsplit(past.links["now"]).path, query_of(past.links["now"])) == (path, filters)
-    end = Controls(week.client.get(past.links["now"]).text).links["Show the end of the log"]
-    assert query_of(end) == filters | {"at": str(week.served.log.head().position)}
+    assert "so all times are counted until then" in Page(week.client.get(past.links["now"]).text).text
 
 
 def test_a_time_in_the_history_keeps_the_level(week):

@@ -156,7 +156,7 @@ def test_gantt_bar_has_positive_width_and_stays_within_the_axis(
 
 @pytest.mark.slow
 def test_page_warns_when_the_log_has_had_no_event_for_days(waiting: Api) -> None:
-    said = "The last event in the log is from"
+    said = "The simulation has had no event since"
     assert said not in _text(waiting)
     _advance_hours(waiting, 48)
     assert said in _text(waiting)
