@@ -72,7 +72,7 @@ class FollowedJob:
         was_stopped = any(sign.at <= seen for pod in older for sign in pod.signs)
         if was_stopped or is_dump(cluster, cluster.state):
             return seen
-        wanted = max((each.wanted or each.needs for each in self.job.demands[:1]), default=0)
+        wanted = max((each.wanted or each.needs for each in self.job.account.demands[:1]), default=0)
         return None if are_first_pods(older, created, wanted or 1) else seen
 
 

@@ -323,17 +323,18 @@ class _StopReader:
         lives, job_signs = self._collect_signs(events, objects, own, created)
         of_parts = self._events_of_parts(events, lives, own)
         job = LoggedJob(self._subject, of_parts, self._state.observed, DeclaredKinds(self._cluster).reader_at)
+        account = job.account
         merged = merge_signs(
             lives,
             job_signs,
-            demands=job.demands,
+            demands=account.demands,
             is_complete=self._is_complete(created),
             has_one_pod=has_one_pod(self._job),
-            over=job.reported.at if job.reported else None,
+            over=account.reported.at if account.reported else None,
             find_preemptor=self._find_preemptor,
         )
         life = job.life([each for each in lives if each.phase], merged.stops)
-        seen_since = job.demands[0].since if job.demands else 0
+        seen_since = account.demands[0].since if account.demands else 0
         stops = tuple(life.stops_with_run_times(seen_since, is_complete=merged.is_complete))
         return life, replace(merged, stops=stops, pods_deleted_since=_count_deleted_after(stops, lives))
 

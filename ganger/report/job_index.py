@@ -139,7 +139,7 @@ class JobIndex:
 
     def _new_job(self, subject: str, uid: str) -> TrackedJob:
         self._kept.last_id += 1
-        job = TrackedJob(f"{self._state.position}-{self._kept.last_id}", subject, uid)
+        job = TrackedJob(subject, id=f"{self._state.position}-{self._kept.last_id}", uid=uid)
         self._kept.jobs[job.id] = job
         self._named.setdefault(subject, []).append(job)
         return job
@@ -204,7 +204,7 @@ class JobIndex:
             return
         self._recompute_job_before_removal(job, at)
         if job.parts[subject].is_top:
-            job.deleted = job.reported or Ending(at, LifeState.DELETED)
+            job.note_deletion(at)
             job.infer_start_from_status()
         self._remove_member(subject, job, at)
 

@@ -3,7 +3,7 @@
 Its Pods are counted as they change, so that an event costs the same in a job of any size. What follows from
 the counts is decided in `recompute_stage_and_demand`, once for all events with the same time. When the counts
 allow a start, `job_life` tells whether and when it came. So a list gives the same row as a watch, as far as
-it can. A service that is older than the source waits from the creation of its oldest Pod.
+it can.
 """
 
 from bisect import bisect_right
@@ -19,19 +19,16 @@ from ganger.interpreting.findings.stops import Stop, StopSign
 from ganger.interpreting.gpus.cards import GpuNeed, Gpus
 from ganger.interpreting.job_life import JobLifecycle, JobState, job_state_of
 from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader
+from ganger.interpreting.workloads.lives.account import JobAccount
 from ganger.interpreting.workloads.lives.activity import Activity
 from ganger.interpreting.workloads.lives.demand import (
     DatedDemand,
     demand_of,
-    reported_ending,
     reported_start,
-    with_demand,
 )
-from ganger.interpreting.workloads.lives.ending import Ending
 from ganger.interpreting.workloads.lives.pod_life import LifeStage, PodLife
-from ganger.interpreting.workloads.lives.runs import ONE_POD_IS_ENOUGH, JobLife, are_first_pods, job_life
+from ganger.interpreting.workloads.lives.runs import JobLife, are_first_pods, job_life
 from ganger.interpreting.workloads.lives.standings import JobPeriod, SteadyPeriod, whole_periods
-from ganger.interpreting.workloads.lives.trees import GroupMinimum
 from ganger.report.job_parts import TrackedPart
 from ganger.report.pod_gpus import ALL_STAGES, PLACED, UNFINISHED, WANTED, WITH_ROOM, PodCounts, TrackedPod
 from ganger.report.rows import GpuPeriod, JobRow, MissingPast
@@ -108,56 +105,47 @@ _JOB: Final = BatchJobReader.declared.name
 _LOOKS_WITH_FAILED_PODS: Final = 16
 
 
-class TrackedJob(msgspec.Struct, array_like=True, gc=False):
-    """A job whose report row can still change, with its Pods and its other objects (`parts`).
+class TrackedJob(JobAccount[TrackedPart], kw_only=True):
+    """A job whose report row can still change, with its Pods.
 
-    `uid` is empty if the job is known only from labels. `has_begun`: it has wanted Pods; until then, `life`
-    has only a creation time. `changed`: the time of its last change. `is_old_service`: its first Pods may
-    have gone before the log began. `awaited`: Pods not yet seen that own one of its members. `asks`: its
-    Pods' GPU needs. `namespace_labels` date from when it was bound.
+    `uid` is empty if the job is known only from labels. `life` has the first times at which it reached each
+    stage. `changed`: the time of its last change. `awaited`: Pods not yet seen that own one of its members.
+    `asks`: its Pods' GPU needs. `namespace_labels` date from when it was bound.
     """
 
     id: str
-    subject: str
     uid: str
-    life: JobLifecycle = msgspec.field(default_factory=lambda: JobLifecycle(LATEST))
-    pods: dict[str, TrackedPod] = {}
-    parts: dict[str, TrackedPart] = {}
+    life: JobLifecycle = msgspec.field(default_factory=lambda: JobLifecycle(0))
+    pods: dict[str, TrackedPod] = msgspec.field(default_factory=dict)
     counts: PodCounts = msgspec.field(default_factory=PodCounts)
     accounts: JobGpuHistory = msgspec.field(default_factory=JobGpuHistory)
     changed: int = 0
     gpus: Gpus = 0
     needs: int = 1
     asks: tuple[GpuNeed, ...] = ()
-    labels: dict[str, str] = {}
-    namespace_labels: Mapping[str, str] = {}
+    labels: dict[str, str] = msgspec.field(default_factory=dict)
+    namespace_labels: Mapping[str, str] = msgspec.field(default_factory=dict)
     queue: str = ""
     local_queue: str = ""
     serves: int | None = None
     awaited: tuple[str, ...] = ()
-    has_begun: bool = False
     was_queued: bool = False
-    deleted: Ending | None = None
-    """Once its own object is deleted: how that object ended."""
     is_service: bool = False
-    is_old_service: bool = False
     size: int = 0
     """The most Pods that it has had at once before its start."""
     looks: int = 0
     """How often `job_life` was asked for its first start."""
-    demands: tuple[DatedDemand, ...] = ()
-    minimums: list[GroupMinimum] = []
     signs: tuple[StopSign, ...] = ()
     """The signs about the whole job."""
-    deleted_pods: list[TrackedPod] = []
+    deleted_pods: list[TrackedPod] = msgspec.field(default_factory=list)
     deleted_successes: int = 0
     kept_pods: int = 0
     """How many `deleted_pods` were left when it last forgot some of them."""
-    unseen_pods: dict[str, PodLife] = {}
+    unseen_pods: dict[str, PodLife] = msgspec.field(default_factory=dict)
     """By uid, the Pods of which the log has only Events."""
     has_one_pod: bool = False
     missing_past: MissingPast | None = None
-    kept_periods: list[JobPeriod] = []
+    kept_periods: list[JobPeriod] = msgspec.field(default_factory=list)
     kept_until: int = 0
     """Before this time, `kept_periods` count, since it has forgotten Pods of that time."""
 
@@ -173,26 +161,13 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         return None
 
     @property
-    def reported(self) -> Ending | None:
-        """Return how the job's own object ended or was deleted. Its Pods can outlast that."""
-        return self.deleted or reported_ending(self.parts.values())
-
-    @property
     def over(self) -> int | None:
         return None if (reported := self.reported) is None else reported.at
 
     def whole_life(self, stops: Sequence[Stop] = (), *, ran: int | None = None) -> JobLife:
         """Return the job's life. Far from its stops, that may lack deleted Pods."""
-        is_first_start = self.life.started is None
-        return job_life(
-            [pod.life for pod in self.all_pods],
-            ONE_POD_IS_ENOUGH if self.is_old_service and is_first_start else self.demands,
-            stops,
-            created=self.life.created,
-            minimums=self.minimums,
-            reported=self.reported,
-            ran=ran,
-            started_by=self.life.started,
+        return self.life_with(
+            [pod.life for pod in self.all_pods], stops, ran=ran, started_by=self.life.started
         )
 
     def periods_in(self, life: JobLife) -> list[JobPeriod]:
@@ -215,15 +190,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             self.counts.add(member)
         else:
             self.parts[subject] = member
-        if isinstance(member, TrackedPod) or not member.is_standing:
-            self.record_wait_start(member.created)
-        elif not self.has_begun:
-            self.life.created = min(self.life.created, member.created)
-
-    def record_wait_start(self, created: int) -> None:
-        """Start the job's wait at a member's creation time, unless it began earlier."""
-        self.life.created = min(self.life.created, created) if self.has_begun else created
-        self.has_begun = True
+        self.note_creation(member.created, is_standing=isinstance(member, TrackedPart) and member.is_standing)
 
     def has_first_pods(self) -> bool:
         """Return whether the job's objects prove that it never had other Pods or containers."""
@@ -267,7 +234,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
 
     def recompute_stage_and_demand(self, now: int) -> None:
         """Decide what follows from the counts and the parts. `now` is the time of the log."""
-        self.demands = with_demand(self.demands, demand_of(self.parts.values(), now))
+        self.note_demand(now)
         demand = self.demands[-1]
         is_held = demand.is_held or self.counts.pods[LifeStage.GATED] > 0
         had_nodes = self.life.bound is not None
@@ -353,7 +320,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
     def _start_of_first_replica(self) -> int | None:
         needs = min((part.needs for part in self.parts.values() if part.is_group and part.needs), default=1)
         lives = [pod.life for pod in self.pods.values()]
-        return job_life(lives, [DatedDemand(needs=needs)], created=self.life.created).started
+        return job_life(lives, [DatedDemand(needs=needs)], created=self.created).started
 
     def _update_stage(self, demand: DatedDemand, *, is_held: bool) -> None:
         life = self.life
@@ -453,7 +420,8 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         """Build the job's report row. Side effect: adds ongoing GPU periods to the job's history."""
         self.infer_start_from_status()
         accounts = self.accounts
-        life = (self.life if self.was_queued else replace(self.life, admitted=0)).with_ascending_timestamps()
+        admitted = self.life.admitted if self.was_queued else 0
+        life = replace(self.life, created=self.created, admitted=admitted).with_ascending_timestamps()
         for pod in self.pods.values():
             accounts.add_pod_gpu_periods(pod)
             if pod.life.has_room:

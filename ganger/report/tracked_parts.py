@@ -144,7 +144,7 @@ class TrackedParts:
         is_scaled_to_zero = self._update_part_from_manifest(part, kind, manifest)
         self._copy_labels_and_gpu_needs_to_job(job, part, manifest, is_update=True)
         if was_standing and part.pods and not job.has_begun:
-            job.record_wait_start(at)
+            job.note_creation(at)
         if part.ended is not None and part.ended < at:
             job.cap_pod_end_times_at_job_end(job.pods.values())
         if (

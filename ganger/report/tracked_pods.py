@@ -8,12 +8,11 @@ from msgspec import UNSET
 
 from ganger.domain import events as ev
 from ganger.domain.caches import bounded_cache
-from ganger.domain.kube.times import SECOND
 from ganger.domain.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
 from ganger.interpreting.gpus.fractions import GpuFraction, parse_gpu_fraction, scheduler_allows_fractions
 from ganger.interpreting.workloads.jobs.job_view import root_group_of
-from ganger.interpreting.workloads.jobs.lasting_kinds import SERVICE_KINDS, is_service
+from ganger.interpreting.workloads.jobs.lasting_kinds import SERVICE_KINDS
 from ganger.interpreting.workloads.jobs.owners import OwnerMetadata
 from ganger.interpreting.workloads.lives.follower import PodFollower
 from ganger.interpreting.workloads.lives.pod_life import LifeStage, PodLife, SeenTime
@@ -22,7 +21,6 @@ from ganger.report.pod_gpus import TrackedPod
 from ganger.report.tracked_job import TrackedJob
 from ganger.report.tracked_nodes import TrackedNodes
 
-_OLD_SERVICE_AGE_US: Final = 3600 * SECOND
 _MAX_NEEDS: Final = 16
 """The limit on different Pods of one job. A job with more could use at least the nodes of these."""
 
@@ -87,9 +85,8 @@ class TrackedPods:
         self._add_pod_gpu_need_to_job(job, tracked)
         if maker.owners:
             job.is_service |= maker.owners[0].kind in SERVICE_KINDS
-            job.is_old_service |= maker.belongs_to_node or _is_service_older_than_log(
-                job.subject, life.created, self.seen
-            )
+            job.is_old_service |= maker.belongs_to_node
+        job.note_pod(life, self.seen.at)
         self._filing.add_member(pod.subject, tracked, job)
         if maker.owners:
             self._move_ownerless_group_to_job(pod)
@@ -161,11 +158,6 @@ class TrackedPods:
             for tracked in job.pods.values():
                 if tracked.life.node in nodes:
                     self.recount_gpus(tracked.life.key)
-
-
-def _is_service_older_than_log(subject: str, created: int, seen: SeenTime) -> bool:
-    """Whether the log first sees a service so late that its first Pods may have been replaced."""
-    return created < seen.at - _OLD_SERVICE_AGE_US and is_service(subject)
 
 
 @bounded_cache(1024, key_bytes=2048)

@@ -257,7 +257,7 @@ class JobTracker:
 
     def _has_all_pods(self, job: TrackedJob) -> bool:
         """Whether the log has watched the Pods since the job's creation."""
-        return bool(self.follower.seen.slack) and job.life.created + SECOND > self._kept.begins
+        return bool(self.follower.seen.slack) and job.created + SECOND > self._kept.begins
 
     def _update_and_close_changed_jobs(self) -> None:
         kept = self._kept.open

@@ -73,7 +73,7 @@ class JobRoster:
 
     def __init__(self, cluster: ClusterView, start: int) -> None:
         self.start = start
-        self.restless: set[JobName] = set()
+        self.changing_without_events: set[JobName] = set()
         """The names whose jobs can begin a period without an event of their own."""
         self._cluster = cluster
         self._tracker = JobTracker(cluster, cluster.state_at(start), counts_stops=False)
@@ -106,7 +106,7 @@ class JobRoster:
 
     def active_after(self, position: int) -> set[JobName]:
         """Return the names whose jobs can begin a period, or end, after the events up to a position."""
-        return {*self.restless, *self._touched_after(position)}
+        return {*self.changing_without_events, *self._touched_after(position)}
 
     def present_after(self, position: int) -> set[JobName]:
         """Return the names whose jobs may not have ended by a position."""
@@ -162,20 +162,20 @@ class JobRoster:
         if name is not None and name.ref.subject != whole.subject:
             self._touch(part)
             now = Moment(self.state.position, self.state.at)
-            name.mergers.append(Merger(now, was_prompt=now.now - part.life.created <= LOOK_AHEAD_US))
+            name.mergers.append(Merger(now, was_prompt=now.now - part.created <= LOOK_AHEAD_US))
 
     def _review(self, names: Iterable[JobName]) -> None:
-        """Let go of the runs that are over, and note which names are restless."""
+        """Let go of the runs that are over, and note which names can change without an event."""
         for name in names:
             for run in [each for each in name.runs.values() if not self._index.is_open(each)]:
                 del name.runs[run.id], self._name_of_run[run.id]
-            if any(_is_restless(run, self.state.at) for run in name.runs.values()):
-                self.restless.add(name)
+            if any(_may_change_without_event(run, self.state.at) for run in name.runs.values()):
+                self.changing_without_events.add(name)
             else:
-                self.restless.discard(name)
+                self.changing_without_events.discard(name)
 
 
-def _is_restless(run: TrackedJob, now: int) -> bool:
+def _may_change_without_event(run: TrackedJob, now: int) -> bool:
     """The cause of a wait depends on the whole cluster, and whether a silent Pod runs depends on its node."""
     if any(pod.life.was_silent for pod in run.pods.values()):
         return True

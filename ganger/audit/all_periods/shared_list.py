@@ -35,7 +35,7 @@ _MAX_REST_US: Final = 3 * SECOND
 """For followers, the list rests for a multiple of the time that its last step took, within these limits."""
 
 
-class _Frontier(NamedTuple):
+class _Progress(NamedTuple):
     """The list has the events up to the position `head` and the time `now`. It is final up to `final`."""
 
     head: int
@@ -44,7 +44,7 @@ class _Frontier(NamedTuple):
 
 
 class _Examined(NamedTuple):
-    frontier: _Frontier
+    progress: _Progress
     entries: list[Entry]
     waits: KeptWaits | None
 
@@ -73,13 +73,13 @@ class SharedPeriodList:
         self.cluster = cluster
         self._is_complete = is_complete
         self._lock = threading.Lock()
-        self._frontier = _Frontier(0, 0, Moment(0, 0))
+        self._progress = _Progress(0, 0, Moment(0, 0))
         self._rests_until = 0
         self._roster: JobRoster | None = None
         self._examined: dict[JobName, _Examined] = {}
         self._begins = 0
         self._watch = TurnWatch(cluster)
-        self._watched_until = self._frontier
+        self._watched_until = self._progress
         self._asked: deque[int] = deque(maxlen=_RECENT_READERS)
         self._give_way: Callable[[], None] = lambda: None
 
@@ -93,9 +93,9 @@ class SharedPeriodList:
             self._give_way = give_way
             is_resting = may_be_behind and self.cluster.clock.now() < self._rests_until
             if not is_resting:
-                self._frontier = self._read_frontier()
+                self._progress = self._read_progress()
             began = steady_us()
-            yield self._frontier.final
+            yield self._progress.final
             if not is_resting:
                 rest = min(max(_REST_FACTOR * (steady_us() - began), _MIN_REST_US), _MAX_REST_US)
                 self._rests_until = self.cluster.clock.now() + rest
@@ -119,7 +119,7 @@ class SharedPeriodList:
         With `under_way_at`, only jobs count that had not ended by that position.
         """
         position = after.position if under_way_at is None else under_way_at
-        roster = self._roster_from(min(position, self._frontier.head))
+        roster = self._roster_from(min(position, self._progress.head))
         found = roster.active_after(position) if under_way_at is None else roster.present_after(position)
         arrived = max(last.position, position, roster.start)
         names = [each for each in found if each.arrivals[0] <= arrived and is_wanted(each.ref.namespace)]
@@ -128,65 +128,65 @@ class SharedPeriodList:
         self._examine(roster, sorted(outdated, key=lambda each: (each.arrivals[0], each.ref)), after)
         return [each for name in names for each in self._examined[name].entries if after < each.place <= last]
 
-    def _read_frontier(self) -> _Frontier:
+    def _read_progress(self) -> _Progress:
         cluster = self.cluster
         clock, present = cluster.clock.now(), present_time(cluster)  # first, so that no event is missing
-        settled = None if self._is_complete else max(final_moment(cluster.log, clock), self._frontier.final)
+        settled = None if self._is_complete else max(final_moment(cluster.log, clock), self._progress.final)
         head = cluster.log.head()  # last, so that it has all events that are final
         now = max(present, head.at)
         # If a log that is over goes on, time alone can have begun periods since its present.
         final = Moment(head.position, LATEST) if settled is None else min(Moment(head.position, now), settled)
-        return _Frontier(head.position, now, final)
+        return _Progress(head.position, now, final)
 
     def _watch_waits(self, roster: JobRoster) -> None:
-        """Bring the watch of all waits up to the frontier, whichever namespaces this reader wants."""
-        if self._watched_until == self._frontier:
+        """Bring the watch of all waits up to the end of the log, whichever namespaces this reader wants."""
+        if self._watched_until == self._progress:
             return
         watched = []
-        for name in roster.restless:
+        for name in roster.changing_without_events:
             known = self._examined.get(name)
             if known is not None and known.waits is not None and known.waits.is_watched:
-                known.waits.is_watched = name.touched <= known.frontier.head and not name.has_silent_pod
+                known.waits.is_watched = name.touched <= known.progress.head and not name.has_silent_pod
                 watched += [known.waits] if known.waits.is_watched else []
-        head, now, final = self._frontier
+        head, now, final = self._progress
         self._watch.advance(watched, Moment(head, now), final, self._give_way)
-        self._watched_until = self._frontier
+        self._watched_until = self._progress
 
     def _is_outdated(self, roster: JobRoster, name: JobName, after: Moment, last: Moment) -> bool:
         """Whether a name may have other entries in a part of the list than those that were found."""
         known = self._examined.get(name)
         if known is None or known.has_sketch(after, last):
             return True
-        if known.frontier == self._frontier:
+        if known.progress == self._progress:
             return False
-        if name.touched <= known.frontier.head:
-            if name not in roster.restless:
+        if name.touched <= known.progress.head:
+            if name not in roster.changing_without_events:
                 return False
-            is_quiet = known.frontier.final.position == self._frontier.head and not known.may_change_with_time
+            is_quiet = known.progress.final.position == self._progress.head and not known.may_change_with_time
             if known.waits is not None and known.waits.is_watched:
                 return not is_quiet and known.has_entry(after, last)
             if is_quiet and (known.waits is None or known.waits.lasting is None):
                 return False
-        return known.frontier.final < last or known.has_entry(after, last)
+        return known.progress.final < last or known.has_entry(after, last)
 
     def _examine(self, roster: JobRoster, names: list[JobName], after: Moment) -> None:
         """Find the entries of some names. Only those after a place need be complete."""
-        frontier = self._frontier
+        progress = self._progress
         waits = {name: self._waits_to_go_on_with(name, after) for name in names}
-        for name, entries in entries_of(self.cluster, roster, waits, frontier.now, self._give_way).items():
-            if name.touched <= frontier.final.position and not name.has_silent_pod:
+        for name, entries in entries_of(self.cluster, roster, waits, progress.now, self._give_way).items():
+            if name.touched <= progress.final.position and not name.has_silent_pod:
                 waits[name].begin_watch()
-            self._examined[name] = _Examined(frontier, entries, waits[name] if name.runs else None)
+            self._examined[name] = _Examined(progress, entries, waits[name] if name.runs else None)
 
     def _waits_to_go_on_with(self, name: JobName, after: Moment) -> KeptWaits:
         known = self._examined.get(name)
         if known is None:
-            return KeptWaits(self._frontier.final)
+            return KeptWaits(self._progress.final)
         needed_from = min((each.place.now for each in known.entries if each.place > after), default=LATEST)
-        return KeptWaits(self._frontier.final, known.waits, needed_from)
+        return KeptWaits(self._progress.final, known.waits, needed_from)
 
     def _roster_from(self, position: int) -> JobRoster:
-        """Return a roster from a position or earlier, which has read up to the frontier."""
+        """Return a roster from a position or earlier, which has read up to the end of the log."""
         begins = self.cluster.log.position_before_start()
         if begins != self._begins:  # a wait that began before a prune is cut from the new start
             self._examined.clear()
@@ -195,7 +195,7 @@ class SharedPeriodList:
         if roster is None or not self._can_serve(roster, start):
             self._examined.clear()
             roster = JobRoster(self.cluster, start)
-        roster.read_until(self._frontier.head, self._give_way)
+        roster.read_until(self._progress.head, self._give_way)
         self._asked.append(start)
         if len(roster) > MAX_NAMES:
             for name in roster.forget_oldest(len(roster) - MAX_NAMES // 2, min(self._asked)):

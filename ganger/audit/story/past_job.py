@@ -103,7 +103,7 @@ class PastJob:
     def life_as_seen(self, life: ObjectLife) -> JobLife:
         """Return a life of which only the standings count. Only those of a service depend on its stops."""
         followed = self.followed(life)
-        if any(each.is_service for each in followed.job.demands):
+        if any(each.is_service for each in followed.job.account.demands):
             return self.job_life(life)
         return followed.job.life(followed.pods)
 

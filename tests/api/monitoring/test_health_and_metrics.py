@@ -142,5 +142,6 @@ def test_metrics_are_served_while_the_store_is_unavailable(api: Api, monkeypatch
         raise StoreUnavailable("the store x cannot be reached")
 
     api.post(NODES, node("n"))
+    last_read = _samples(api)["scheduler_cache_size nodes"]
     monkeypatch.setattr(type(api.served.cluster), "refresh", gone)
-    assert _samples(api)["scheduler_cache_size nodes"] == 1
+    assert _samples(api)["scheduler_cache_size nodes"] == last_read == 1

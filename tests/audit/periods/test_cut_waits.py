@@ -338,7 +338,8 @@ def test_a_teardown_stays_in_the_periods_but_counts_in_no_total(live):
     end = list_periods(SharedPeriodList(live.cluster, is_complete=True), PeriodFilter()).page.items[-1]
     assert end.teardown_since == story.life.periods[-1].since
     assert story.summary == (
-        "was deleted.\nIt started at once, and ran for 10m. It ended 1m after it lost its Pods, which is no wait"
+        "was deleted.\nIt started at once, and ran for 10m. "
+        "It ended 1m after it lost its Pods, which is no wait"
     )
     assert story.items[-2].text.endswith("waited 1m. Cause at the time: it has no Pods left")
 

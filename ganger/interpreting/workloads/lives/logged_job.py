@@ -1,4 +1,4 @@
-"""The parts of one job, from the events that an index has for them."""
+"""Fills the account of one job from the events that an index has for them."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
@@ -16,23 +16,20 @@ from ganger.domain.state.group_terms import scheduled_manifest
 from ganger.domain.state.stored_manifests import parse_time_or, read_group, read_metadata
 from ganger.interpreting.findings.stops import Stop
 from ganger.interpreting.job_life import min_pods_of_tree
+from ganger.interpreting.workloads.jobs.lasting_kinds import is_service
 from ganger.interpreting.workloads.jobs.reader import JobReader
 from ganger.interpreting.workloads.jobs.registry import REPEATING_KINDS
+from ganger.interpreting.workloads.lives.account import JobAccount
 from ganger.interpreting.workloads.lives.demand import (
     PARSE_ERRORS,
     QUEUED_KINDS,
-    DatedDemand,
     PartLife,
-    demand_of,
-    reported_ending,
     reported_start,
-    with_demand,
 )
-from ganger.interpreting.workloads.lives.ending import Ending, LifeState
 from ganger.interpreting.workloads.lives.follower import seen_time_in
 from ganger.interpreting.workloads.lives.pod_life import PodLife
-from ganger.interpreting.workloads.lives.runs import JobLife, job_life
-from ganger.interpreting.workloads.lives.trees import GroupMinimum, minimums_of
+from ganger.interpreting.workloads.lives.runs import JobLife
+from ganger.interpreting.workloads.lives.trees import minimums_of
 from ganger.interpreting.workloads.undeclared_kinds import is_job_kind
 
 
@@ -50,16 +47,12 @@ class LoggedJob:
         observed: ev.ClusterObserved | None,
         reader_at: Callable[[int, str], JobReader | None],
     ) -> None:
-        self.demands: tuple[DatedDemand, ...] = ()
-        self._minimums: list[GroupMinimum] = []
-        self._subject = subject
+        self.account = JobAccount[PartLife](subject)
+        self._parts = self.account.parts
         self._reader_at = reader_at
-        self._parts: dict[str, PartLife] = {}
         self._groups: dict[str, Group] = {}
         self._queued: dict[str, ev.ObjectObserved] = {}
-        self._created = LATEST
         self._is_observed = observed is not None
-        self._end_without_status: Ending | None = None
         for at, together in groupby(events, attrgetter("at")):
             self._seen = seen_time_in(observed, at)
             has_changed = False
@@ -70,32 +63,20 @@ class LoggedJob:
 
     def begin_with(self, declaring: LoggedJob, since: int) -> None:
         """Put the wait of the job that declares this gang, from the time `since`, before the gang's life."""
-        if self._created == LATEST:  # the gang was never created
-            self._end_without_status = declaring.reported
-        if since < self._created:
-            self.demands = (*declaring.demands, *self.demands)
-            self._created = since
+        account = self.account
+        if account.created == LATEST:  # the gang was never created
+            account.deleted = declaring.account.reported
+        if since < account.created:
+            account.demands = (*declaring.account.demands, *account.demands)
+            account.note_creation(since)
 
     def life(self, pods: Sequence[PodLife], stops: Sequence[Stop] = ()) -> JobLife:
         """Return the job's life. It has no periods if the events show neither a part nor a Pod."""
-        created = min([self._created, *(pod.created for pod in pods)])
-        if created == LATEST:
+        for pod in pods:
+            self.account.note_pod(pod, pod.seen_late or pod.created)
+        if self.account.created == LATEST:
             return JobLife((), None, None, stops)
-        ran = reported_start(self._parts.values())
-        return job_life(
-            pods,
-            self.demands,
-            stops,
-            created=created,
-            minimums=self._minimums,
-            reported=self.reported,
-            ran=ran,
-        )
-
-    @property
-    def reported(self) -> Ending | None:
-        """Return how the job's own object ended: by its status, or else by its deletion."""
-        return reported_ending(self._parts.values()) or self._end_without_status
+        return self.account.life_with(pods, stops, ran=reported_start(self._parts.values()))
 
     def _apply(self, event: ev.Event) -> bool:
         """Follow an event. Return whether it is about a part."""
@@ -122,22 +103,23 @@ class LoggedJob:
 
     def _find_or_add_part(self, subject: str, manifest: msgspec.Raw, *, is_group: bool) -> PartLife:
         if subject not in self._parts:
-            part = PartLife(created=self._seen.at, is_group=is_group, is_top=subject == self._subject)
+            part = PartLife(created=self._seen.at, is_group=is_group, is_top=subject == self.account.subject)
             with suppress(*PARSE_ERRORS):  # a file can have any text there, which is then ignored
                 created = parse_time_or(read_metadata(manifest).creation_timestamp, self._seen.at)
                 part.created = self._seen.log_or_object_time(created)
             self._parts[subject] = part
-            self._created = min(self._created, part.created)
             if part.is_top:  # the events can include those of an earlier object with this name
-                self._created = min(each.created for each in self._parts.values())
-                self._end_without_status = None
+                self.account.began, self.account.deleted = LATEST, None
+            part.is_standing = part.created < self._seen.at and is_service(subject)
+            for each in self._parts.values() if part.is_top else (part,):
+                self.account.note_creation(each.created, is_standing=each.is_standing)
         return self._parts[subject]
 
     def _read_group(self, change: ev.Added | ev.Updated) -> None:
         if change.object is not UNSET:
             group = read_group(scheduled_manifest(change), ev.kind_of(change), arrival=0, created_us=0)
             self._groups[group.subject] = group
-            self._minimums += minimums_of([group], self._seen.at)
+            self.account.minimums += minimums_of([group], self._seen.at)
             part = self._find_or_add_part(group.subject, change.object, is_group=True)
             has_owner = bool(msgspec.json.decode(change.object)["metadata"].get("ownerReferences"))
             part.update_from_group(group, has_owner=has_owner, is_observed=self._is_observed)
@@ -162,10 +144,12 @@ class LoggedJob:
             if reader is not None and part.detect_relevant_change(change.kind, bytes(change.object)):
                 manifest = msgspec.json.decode(change.object)
                 part.update_from_job_manifest(reader, manifest, self._seen)
+                if part.is_standing and not part.pods:  # its next size begins a wait, even without a Pod
+                    self.account.note_creation(part.created)
 
     def _remove(self, subject: str) -> None:
-        if subject == self._subject:
-            self._end_without_status = Ending(self._seen.at, LifeState.DELETED)
+        if subject == self.account.subject:
+            self.account.note_deletion(self._seen.at)
         else:
             self._parts.pop(subject, None)
             self._groups.pop(subject, None)
@@ -178,7 +162,7 @@ class LoggedJob:
             self._parts[subject].needs = 0
         for root in children.get(None, ()):
             self._parts[root.subject].needs = min_pods_of_tree(_tree_of(root, children))
-        self.demands = with_demand(self.demands, demand_of(self._parts.values(), self._seen.at))
+        self.account.note_demand(self._seen.at)
 
 
 def _tree_of(group: Group, children: Mapping[str | None, Sequence[Group]]) -> Tree:
