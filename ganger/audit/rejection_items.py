@@ -32,12 +32,12 @@ _FIT_PATTERNS: Final = (
 
 
 class RejectionCause(JsonFields, msgspec.Struct, frozen=True, kw_only=True):
-    """What `why` says at a rejection, or at an earlier one if nothing has changed the cause since."""
+    """The cause of the period in which a job was rejected. Outside a wait, what `why` says of the gang."""
 
     position: int
-    """The position of the latest examination up to the rejection."""
+    """The position at which it was examined. In a wait, that is at the beginning of the period."""
     object: str
-    """The subject that `why` was asked about: the gang, its job, or an equal Pod."""
+    """The subject that `why` was asked about: the job, or outside a wait the gang."""
     job: str
     """The subject of the job that owns the gang, or of the gang if nothing owns it."""
     code: str
@@ -48,6 +48,8 @@ class RejectionCause(JsonFields, msgspec.Struct, frozen=True, kw_only=True):
     """The cause in one sentence, with the figures of that position."""
     detail: str
     """One further fact of that finding, such as `n3 is cordoned`. Empty if the summary is enough."""
+    exact: bool = True
+    """False if its period is not exact, so that the rejection may have had another cause."""
 
     @property
     def text(self) -> str:

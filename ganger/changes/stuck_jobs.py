@@ -1,30 +1,30 @@
 """The jobs that cannot start at the end of a period, or could not at some time in it, with their blame.
 
-A job is tested soon after each of the times in `times_to_examine.py`, as `why --at` would. Jobs share
-these moments where they can, since each needs a copy.
+A job is tested at the moments at which its periods were examined, since only there can its cause change.
+Within a period, the cause stays, but other changes can be to blame for it.
 """
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property, partial
-from itertools import pairwise
+from itertools import batched
 from typing import Final, NamedTuple
 
+from ganger.audit.periods.sweep import Sweep
 from ganger.audit.periods.turns import JobNeeds
+from ganger.changes.earlier_waits import EarlierWait, EarlierWaits, ExaminedTime, waits_of
 from ganger.changes.items import JobHarm
 from ganger.changes.past_harm import PastResults
 from ganger.changes.period import ExaminedPeriod
-from ganger.changes.times_to_examine import TimeToExamine, needs_of_job, times_to_examine
-from ganger.changes.victims import HarmSearch, UndecidedJob, Victim
-from ganger.counterfactuals.search_budget import SearchBudget
-from ganger.domain.kube.kinds import NODE
+from ganger.changes.victims import HarmSearch, UndecidedJob, Victim, needs_of_job
+from ganger.counterfactuals.search_budget import BudgetExhausted, SearchBudget
 from ganger.domain.kube.phrase import Phrase, Ref
-from ganger.domain.kube.times import LATEST, SECOND
+from ganger.domain.kube.times import LATEST
 from ganger.domain.state.state import State
 from ganger.history.lookup.jobs import all_jobs, top_owner_of
 from ganger.history.timeline import DAY
 from ganger.history.times.moments import Moment
-from ganger.interpreting.findings.changes import Action, Blame, Change, Operation
+from ganger.interpreting.findings.changes import Blame, Operation
 from ganger.interpreting.findings.finding import Finding, Outlook, Remedy
 from ganger.interpreting.findings.headline import main_detail_of
 from ganger.interpreting.workloads.jobs.daemon_pods import daemon_pods_among
@@ -32,7 +32,7 @@ from ganger.interpreting.workloads.jobs.reader import is_active
 from ganger.report.rows import JobRow
 from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.why.answer.concluding import shown_findings_and_prospect
-from ganger.why.case.case import NO_JOB, SCHEDULED_KINDS, Case
+from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.checks.runner import findings_of
 from ganger.why.checks.started import is_obviously_running, is_pod_running, runs_on_lost_node
 from ganger.why.doors.changes import (
@@ -48,22 +48,9 @@ from ganger.why.question import job_conclusions
 from ganger.why.waiting.many_jobs import ManyJobs, is_counted_by_its_jobs
 from ganger.worker.object_views import record_of
 
-_SHORTEST_WAIT_US: Final = 2 * SECOND
-"""A job needs up to this time for its nodes even if nothing is in its way."""
-_EARLIEST_TEST_US: Final = 5 * SECOND
-"""By this time, controllers have created a job's Pods, and have reacted to a change."""
-_LATEST_TEST_US: Final = 60 * SECOND
+_WAITS_AT_ONCE: Final = 100
 _FEW_JOBS: Final = 10
 """So many small copies cost about as much as the full copy of a busy cluster."""
-
-
-class _Test(NamedTuple):
-    """A job is to be tested between two times. `changes` are the reason; the start of a wait has none."""
-
-    latest: int
-    earliest: int
-    job: Ref
-    changes: Sequence[Change] = ()
 
 
 class WaitingJob(NamedTuple):
@@ -149,35 +136,53 @@ class StuckJobs:
 
     def earlier(self, rows: Iterable[JobRow], past: PastResults) -> Iterator[Victim]:
         period = self._period
-        first = max(period.since.now, period.end.cluster.log.head_before_start().at)
-        tests = [
-            test
+        waits = sorted(
+            wait
             for row in rows
-            for begin, end in _waits_of(row, first, period.end.now)
-            for test in self._tests_during(row, begin, end)
-            if end < period.end.now or not self._is_explained_from(row.ref, test.latest)
-        ]
-        still_waiting = {each.job for each in self.waiting}
-        states = _PastStates(period.end)
-        moments = _without_tests_for_new_nodes(_by_shared_time(tests))
-        for now, due in self._search.until_deadline("moments at which jobs waited", moments):
-            moment = _PastMoment(states, now, due, self._search, past)
-            for verdict in moment.verdicts():
-                if verdict.lacks_room and verdict.job not in still_waiting:
-                    self._search.ended_waits[verdict.job.key] = None
-                if needs := verdict.needs_if_undecided:
-                    self._search.undecided_earlier.append(UndecidedJob(verdict.job, now, needs))
-                if self._is_new(verdict, now) and (victim := self._add(moment.blame(verdict.job))):
-                    yield victim
+            for wait in waits_of(row, period.end.now)
+            if self._may_blame(wait, wait.begin, wait.end)
+        )
+        reader, sweep = EarlierWaits(period, self._search, past), Sweep(period.end.cluster)
+        done = 0
+        try:
+            for some in batched(waits, _WAITS_AT_ONCE, strict=False):
+                self._search.on_progress("earlier waits", done, len(waits))
+                for moment, jobs in sorted(self._jobs_to_test(reader.times_of(some)).items()):
+                    self._search.new_budget().raise_if_stopped()
+                    yield from self._victims_at(
+                        _PastMoment(sweep, moment, jobs, self._search, past, period.end)
+                    )
+                done += len(some)
+        except BudgetExhausted:
+            self._search.note_late(f"{len(waits) - done} of {len(waits)} earlier waits")
 
-    def _tests_during(self, row: JobRow, begin: int, end: int) -> Iterator[_Test]:
-        """Yield the tests of a wait. While no operation is in effect, there is nothing to blame."""
-        operations = self._recent
-        own = (at for at in _own_changes_of(row) if begin + _EARLIEST_TEST_US < at < end - _SHORTEST_WAIT_US)
-        for time in times_to_examine(begin, end, own, operations):
-            in_effect = (each.changes[0].at <= time.begin < (each.taken_back or end) for each in operations)
-            if time.changes or any(in_effect):
-                yield _test_in(time, row.ref)
+    def _may_blame(self, wait: EarlierWait, begin: int, end: int) -> bool:
+        """Whether an operation that is not yet known to block the job was in effect in a part of a wait."""
+        begin = max(begin, self._period.since.now)
+        is_explained = wait.end == self._period.end.now and self._is_explained_from(wait.job, begin)
+        if is_explained or begin >= end:
+            return False
+        return any(each.changes[0].at < end and begin < (each.taken_back or LATEST) for each in self._recent)
+
+    def _jobs_to_test(self, times: Iterable[tuple[EarlierWait, ExaminedTime]]) -> dict[Moment, list[Ref]]:
+        """Return the jobs to test at each moment. One that only waited for room needs no test."""
+        jobs = defaultdict(list)
+        still_waiting = {each.job for each in self.waiting}
+        for wait, time in times:
+            if not self._may_blame(wait, time.first.now, time.until):
+                continue
+            if not time.lacks_room:
+                jobs[time.first].append(wait.job)
+            elif wait.job not in still_waiting:
+                self._search.ended_waits[wait.job.key] = None
+        return jobs
+
+    def _victims_at(self, moment: _PastMoment) -> Iterator[Victim]:
+        for verdict in moment.verdicts():
+            if needs := verdict.needs_if_undecided:
+                self._search.undecided_earlier.append(UndecidedJob(verdict.job, moment.now, needs))
+            if self._is_new(verdict, moment.now) and (victim := self._add(moment.blame(verdict.job))):
+                yield victim
 
     def _is_explained_from(self, job: Ref, time: int) -> bool:
         """Whether the operations that block a job at the end were complete at `time`."""
@@ -206,23 +211,6 @@ class StuckJobs:
         return all(each.at <= time < (self._taken_back.get(each.identity) or LATEST) for each in firsts)
 
 
-class _PastStates:
-    """Folds one State forward, so only the last result is valid, and the times must ascend."""
-
-    def __init__(self, end: Case) -> None:
-        self.end = end
-        self._state: State | None = None
-
-    def case_at(self, now: int) -> Case:
-        cluster = self.end.cluster
-        position = min(cluster.log.position_at(now), self.end.state.position)
-        if self._state is None:
-            self._state = cluster.state_at(position)
-        else:
-            self._state = cluster.advance_state(self._state, position)
-        return Case(cluster, self._state, now, NO_JOB)
-
-
 class _PastMoment:
     """The tests at one time. The State of that time is only read for a result that is not remembered.
 
@@ -230,17 +218,16 @@ class _PastMoment:
     """
 
     def __init__(
-        self, states: _PastStates, now: int, tests: Sequence[_Test], search: HarmSearch, past: PastResults
+        self, sweep: Sweep, at: Moment, jobs: Sequence[Ref], search: HarmSearch, past: PastResults, end: Case
     ) -> None:
-        self._states = states
-        self._now = now
-        self._tests = tests
+        self.now = at.now
+        self._sweep = sweep
+        self._position = at.position
+        self._jobs = jobs
         self._search = search
         self._past = past
-        self._question: list[object] = [now]
-        for test in tests:
-            self._question += (test.job, [(change.identity, change.action) for change in test.changes])
-        self._is_final = now < states.end.state.at
+        self._question = at, jobs
+        self._is_final = at.now < end.state.at
         """False if the log can still get events of this time, or if a check has failed."""
 
     def verdicts(self) -> list[_Verdict]:
@@ -264,18 +251,18 @@ class _PastMoment:
     @cached_property
     def _examined(self) -> dict[Ref, _Examined]:
         with left_out_if_unreadable():
-            return self._examine_jobs(self._states.case_at(self._now))
+            return self._examine_jobs(self._sweep.state_at(self._position))
         return {}
 
-    def _examine_jobs(self, then: Case) -> dict[Ref, _Examined]:
-        has_few_jobs = len({test.job for test in self._tests}) <= _FEW_JOBS
-        many = ManyJobs(then.cluster, then.state, then.now, has_few_jobs=has_few_jobs)
-        needed = dict.fromkeys(test.job for test in self._tests if _is_needed(test, many.case_of(test.job)))
+    def _examine_jobs(self, state: State) -> dict[Ref, _Examined]:
+        cluster = self._sweep.cluster
+        many = ManyJobs(cluster, state, self.now, has_few_jobs=len(self._jobs) <= _FEW_JOBS)
+        needed = [job for job in self._jobs if _exists(many.case_of(job))]
         found = {}
         finished = 0
         for job in needed:
             with self._search.examining(job):
-                if examined := _examine(many, top_owner_of(then.cluster, then.state, job)):
+                if examined := _examine(many, top_owner_of(cluster, state, job)):
                     found[examined.verdict.job] = examined
                 finished += 1
         if finished < len(needed):
@@ -283,11 +270,11 @@ class _PastMoment:
         return found
 
     def _recall[Result: (_Verdicts, _Blamed)](self, kind: type[Result], question: object) -> Result | None:
-        return self._past.recall(kind, question, self._now) if self._is_final else None
+        return self._past.recall(kind, question, self.now) if self._is_final else None
 
     def _keep[Result: (_Verdicts, _Blamed)](self, result: Result, question: object) -> None:
         if self._is_final:
-            self._past.keep(result, question, self._now)
+            self._past.keep(result, question, self.now)
 
 
 def _examine(many: ManyJobs, job: Ref) -> _Examined | None:
@@ -353,65 +340,8 @@ def first_remedy_of(end: Case, job: Ref, budget: SearchBudget) -> Remedy | None:
     return next(iter(job_conclusions(Case(end.cluster, end.state, end.now, job), budget).remedies), None)
 
 
-def _waits_of(row: JobRow, first: int, last: int) -> Iterator[tuple[int, int]]:
-    """Yield the times from `first` to `last` in which a job lacked nodes, with overlaps joined."""
-    spans = [(row.created, row.bound or row.lifecycle.ended), *row.waits_after_stops]
-    spans += ((each.begin, each.end) for each in row.waiting)
-    joined: list[tuple[int, int]] = []
-    for begin, end in sorted((max(begin, first), min(end or last, last)) for begin, end in spans):
-        if joined and begin <= joined[-1][1]:
-            joined[-1] = joined[-1][0], max(joined[-1][1], end)
-        else:
-            joined.append((begin, end))
-    return ((begin, end) for begin, end in joined if end - begin > _SHORTEST_WAIT_US)
-
-
-def _own_changes_of(row: JobRow) -> Iterator[int]:
-    """Yield the times at which a row shows other reasons or another shape: admission, and more GPUs."""
-    if row.admitted is not None:
-        yield row.admitted
-    yield from (later.begin for earlier, later in pairwise(row.waiting) if later.gpus > earlier.gpus)
-
-
-def _test_in(time: TimeToExamine, job: Ref) -> _Test:
-    """Return a test in the first half of a time. Its end follows the repair, or the deletion of the job."""
-    half = max(time.end - time.begin, 0) // 2
-    latest = time.begin + min(half, _LATEST_TEST_US)
-    return _Test(latest, time.begin + min(half, _EARLIEST_TEST_US), job, time.changes)
-
-
-def _by_shared_time(tests: Iterable[_Test]) -> list[tuple[int, list[_Test]]]:
-    """Return the fewest times that suit all tests, in order, each with its tests."""
-    by_time = defaultdict(list)
-    now = -1
-    for test in sorted(tests, key=lambda test: test.latest):
-        if test.earliest > now:
-            now = test.latest
-        by_time[now].append(test)
-    return list(by_time.items())
-
-
-def _without_tests_for_new_nodes(moments: Iterable[tuple[int, list[_Test]]]) -> list[tuple[int, list[_Test]]]:
-    """A new node blocks no job. A moment that is left without tests needs no State."""
-    kept = []
-    for now, tests in moments:
-        if due := [test for test in tests if not (test.changes and all(map(_is_new_node, test.changes)))]:
-            kept.append((now, due))
-    return kept
-
-
-def _is_new_node(change: Change) -> bool:
-    return change.kind == NODE.name and change.action is Action.CREATED
-
-
-def _is_needed(test: _Test, case: Case) -> bool:
-    job = test.job
+def _exists(case: Case) -> bool:
+    job = case.ref
     if job.kind in SCHEDULED_KINDS and record_of(case.state, job.kind, job.key) is None:
         return False
-    if not (case.job.parts or case.job.pods or case.job.groups):
-        return False
-    return not test.changes or any(_may_block(change, case) for change in test.changes)
-
-
-def _may_block(change: Change, case: Case) -> bool:
-    return not _is_new_node(change) and case.cached(needs_of_job).is_concerned_by(change)
+    return bool(case.job.parts or case.job.pods or case.job.groups)

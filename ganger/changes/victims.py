@@ -11,12 +11,15 @@ from ganger.changes.items import JobHarm
 from ganger.changes.past_harm import PastHarm
 from ganger.counterfactuals.search_budget import BudgetExhausted, SearchBudget
 from ganger.domain.events import NotWatched
+from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.times import LATEST
 from ganger.domain.kube.wording import first_few
+from ganger.domain.objects import Group, Pod
 from ganger.history.times.moments import Moment
 from ganger.interpreting.findings.changes import Blame, Change, Operation
 from ganger.interpreting.findings.finding import Remedy
+from ganger.why.case.case import Case
 from ganger.why.waiting.failed_checks import CheckGuard
 
 type OnProgress = Callable[[str, int, int], None]
@@ -57,6 +60,21 @@ class UndecidedJob(NamedTuple):
     def may_be_hurt_by(self, operation: Operation) -> bool:
         in_effect = (each for each in operation.changes if each.at <= self.at < (each.taken_back or LATEST))
         return any(map(self.needs.is_concerned_by, in_effect))
+
+
+def needs_of_job(case: Case) -> JobNeeds:
+    """Return the needs of a job at any stage. They name no shapes, since other Pods may still be created."""
+    job = case.job
+    records: tuple[Group | Pod, ...] = (*job.groups, *{pod.spec.shape: pod for pod in job.pods}.values())
+    own = [*case.manifests_at([each.manifest for each in records]).values()]
+    own += (part.manifest for part in job.parts if part.manifest)
+    rules = canonical_json(own), case.cached_for_all_jobs(_cluster_wide_objects)
+    return JobNeeds(case.ref.namespace, rules, has_claims=case.state.has_claims(job.pods))
+
+
+def _cluster_wide_objects(case: Case) -> bytes:
+    kinds = case.state.read_objects.values()
+    return canonical_json([each.manifest for kind in kinds for key, each in kind.items() if "/" not in key])
 
 
 class HarmSearch:

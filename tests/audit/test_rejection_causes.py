@@ -4,6 +4,7 @@ import pytest
 
 import ganger
 from ganger.audit.periods import examination as asking
+from ganger.audit.periods import waits
 from ganger.audit.rejection_causes import examination
 from ganger.audit.rejection_causes.waits import WaitExaminer
 from ganger.audit.rejections import RejectionFilter, find_rejections
@@ -39,9 +40,10 @@ def test_repeats_and_later_readers_need_no_further_question(sqlite_store, monkey
 
     items = explained(record.cluster, cache=cache)
 
-    assert [each.cause.position for each in items] == [items[0].position] * 3
+    assert len(asked) == 2  # at the Pod's creation, and at its first rejection
+    assert [each.cause for each in items] == [items[0].cause] * 3
     assert explained(record.cluster, cache=cache) == items
-    assert len(asked) == 1
+    assert len(asked) == 2
 
 
 def test_loss_of_a_node_begins_a_new_wait_although_the_words_stay(sqlite_store):
@@ -57,8 +59,8 @@ def test_loss_of_a_node_begins_a_new_wait_although_the_words_stay(sqlite_store):
 
     assert [each.outlook for each in causes] == ["waiting", "stuck"]
     story = build_story_page(Excerpt(record.cluster, Ref.parse("Pod/default/big")))
-    waits = [each.position for each in story.items if each.type == "VerdictObserved"]
-    assert waits == [each.position for each in causes]
+    assert [each.type for each in story.items].count("VerdictObserved") == 2
+    assert [each.cause.position for each in story.life.periods] == [each.position for each in causes]
 
 
 def test_rejection_in_a_first_list_is_examined_after_all_lists(sqlite_store):
@@ -83,10 +85,8 @@ def owned_by(name, manifest):
 def examined(monkeypatch):
     """The positions at which `why` was asked, in order."""
     positions = []
-    examine = examination._examine
-    monkeypatch.setattr(
-        examination, "_examine", lambda *asked: positions.append(asked[-1]) or examine(*asked)
-    )
+    examine = waits.examine
+    monkeypatch.setattr(waits, "examine", lambda case: positions.append(case.state.position) or examine(case))
     return positions
 
 
@@ -98,44 +98,62 @@ def reject_worker(record, number, cpu="9"):
 
 
 @pytest.mark.parametrize(
-    ("change", "cpu", "expected"),
+    ("change", "expected"),
     [
-        pytest.param(node("n2", labels={"pool": "b"}), "9", 1, id="another pool"),
-        pytest.param(node("n1", labels={"pool": "a", "checked": "yes"}), "9", 1, id="an unnamed label"),
-        pytest.param(node("n2", labels={"pool": "a"}), "9", 2, id="its pool"),
-        pytest.param(node("n1", labels={"pool": "b"}), "9", 2, id="its label"),
-        pytest.param(node("n2", labels={"pool": "b"}), "10", 2, id="another shape"),
+        pytest.param(node("n2", labels={"pool": "b"}), 0, id="another pool"),
+        pytest.param(node("n1", labels={"pool": "a", "checked": "yes"}), 0, id="an unnamed label"),
+        pytest.param(node("n2", labels={"pool": "a"}), 1, id="its pool"),
+        pytest.param(node("n1", labels={"pool": "b"}), 1, id="its label"),
     ],
 )
-def test_equal_pods_are_examined_again_only_after_a_turn(sqlite_store, examined, change, cpu, expected):
+def test_only_a_change_that_concerns_the_job_is_examined(sqlite_store, examined, change, expected):
     record = Advising(sqlite_store, node("n1", labels={"pool": "a"}))
     for number in (0, 1):
         reject_worker(record, number)
-    record.see(change)
-    for number in (2, 3):
-        reject_worker(record, number, cpu)
+    record.see(change, after_us=10 * SECOND)
+    changed = record.cluster.position
+    record.see(node("elsewhere", labels={"pool": "c"}), after_us=10 * SECOND)
 
-    assert all(each.cause for each in explained(record.cluster))
-    assert len(examined) == expected
+    first, second = explained(record.cluster)
+
+    assert first.cause == second.cause
+    assert examined.count(changed) == expected
 
 
-def test_nominations_and_events_between_rejections_need_no_further_question(examined):
+def test_nominations_and_events_between_rejections_leave_the_cause_as_it_is():
     file = DATA / "recordings/clusters/foreign/coscheduling/gang-lacks-gpus.jsonl.zst"
     with ganger.open(file) as cluster:
         items = cluster.rejections(explain=True).items
     assert len(items) > 20
-    assert len(examined) == 3  # the scheduler has three kinds of messages
+    assert len({each.cause for each in items}) == 1
 
 
-def test_newest_rejection_of_a_long_wait_is_examined_first(sqlite_store, examined):
+def test_newest_rejection_is_examined_first(sqlite_store, examined):
+    record = Advising(sqlite_store, node("n1"))
+    for name in "abc":
+        record.see(refused(pod(name, cpu="9")))
+    created = record.cluster.log.history("Pod/default/c", limit=1)
+    newest = next(created).position
+
+    items = explained(record.cluster, deadline=3600, unwanted=lambda: any(each < newest for each in examined))
+
+    assert [bool(each.cause) for each in items] == [False, False, True]
+
+
+def test_deadline_ends_a_long_wait_and_the_next_request_goes_on(sqlite_store, examined):
     record = Advising(sqlite_store)
     for number in range(3):
         record.see(node(f"n{number}", labels={"pool": "a"}))
         reject_worker(record, number)
+    record.see(node("elsewhere", labels={"pool": "c"}), after_us=60 * SECOND)
+    cache = examination.ExaminationCache()
 
-    items = explained(record.cluster, deadline=3600, unwanted=lambda: bool(examined))
+    late = explained(record.cluster, deadline=3600, cache=cache, unwanted=lambda: len(examined) == 2)
+    whole = explained(record.cluster, deadline=3600, cache=cache)
 
-    assert [bool(each.cause) for each in items] == [False, False, True]
+    assert [each.cause for each in late] == [None] * 3
+    assert len(examined) == len(set(examined))
+    assert whole == explained(record.cluster)
 
 
 def test_story_finds_a_cause_that_only_an_operation_shows(sqlite_store):

@@ -160,4 +160,4 @@ def test_the_table_has_the_stage_and_the_cause_of_a_refused_scale_up(ganger, tmp
     file = tmp_path / "cluster.json"
     file.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
     table = ganger("rejections", "-A", "-f", str(file)).out
-    assert "queue kueue ongoing waiting it needs 4 more nvidia.com/gpu" in " ".join(table.split())
+    assert "queue kueue ongoing waiting Job grow: it needs 4 more nvidia.com/gpu" in " ".join(table.split())

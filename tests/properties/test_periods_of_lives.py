@@ -55,9 +55,9 @@ def assert_agrees_in_quiet_time(cluster, gang, life, seen):
 def assert_rejections_have_causes_of_their_periods(life, gang, rejections):
     own = (each.cause for each in rejections if each.gang == f"PodGroup/{gang}")
     for period in life.periods:
-        told = [kind_of_cause(each.code, each.outlook) for each in islice(own, period.rejections)]
-        if told and period.activity == "waiting":  # an earlier cause need not have outlasted its burst
-            assert told[-1] == kind_of_cause(period.cause.code, period.cause.outlook)
+        told = {(each.code, each.outlook, each.summary) for each in islice(own, period.rejections)}
+        if told and period.activity == "waiting":
+            assert told == {(period.cause.code, period.cause.outlook, period.cause.summary)}
 
 
 def victims_in_log(cluster, gang):

@@ -26,7 +26,6 @@ from support.objects.build import VIRTUAL_START_US, group, node, pod
 from support.paths import DATA, REPO
 from support.questions.creating import spec_of, thing
 from support.running.advising import Advising, bound, refused
-from support.running.observed import added, observed
 from support.stores.empty_store import open_new_store
 from support.suite.rounds import rounds
 from support.week.refused_jobs import play_refusals
@@ -118,7 +117,7 @@ def test_causes_agree_with_why_in_all_pages_and_counts(new_log, is_pruned, seed)
         assert item.cause.outlook == why_at(cluster, item.gang, item.position).outlook
     assert 0 < len(waits) < len(items)
     for (gang, cause), rejections in waits.items():
-        assert cause.position == rejections[0].position
+        assert cause.position <= rejections[0].position
         assert_is_headline(cause, why_at(cluster, gang, cause.position))
 
     assert_is_same_in_all_pages_and_counts(cluster, items, random)
@@ -204,7 +203,7 @@ def test_pods_of_a_job_share_a_cause_until_an_operation_changes_it(new_log, seed
     assert_is_same_in_all_pages_and_counts(cluster, items, random)
 
 
-def test_a_new_cause_is_found_while_no_node_is_usable(tmp_path):
+def test_a_new_cause_is_found_while_no_node_is_usable(sqlite_store):
     def pool_node(name, pool, *, is_cordoned):
         return node(name, labels={"pool": pool}) | {"spec": {"unschedulable": is_cordoned}}
 
@@ -219,13 +218,13 @@ def test_a_new_cause_is_found_while_no_node_is_usable(tmp_path):
 
     waiting = thing("Pod", "p", spec=spec_of({"cpu": "1"}, nodeSelector={"pool": "a"}))
     others = pool_node("n1", "b", is_cordoned=True), pool_node("n2", "b", is_cordoned=False)
-    changes = added(pool_node("n0", "a", is_cordoned=True), *others, waiting)
+    record = Advising(sqlite_store, pool_node("n0", "a", is_cordoned=True), *others, waiting)
     for each in (rejected(2, minute=10), pool_node("n0", "b", is_cordoned=False), rejected(1, minute=20)):
-        changes.append({"type": "MODIFIED", "object": each})
-    with observed(tmp_path, changes) as cluster:
-        first, last = ask(cluster).items
-        assert first.cause.code != last.cause.code
-        assert_is_headline(last.cause, why_at(cluster, last.gang, last.position))
+        record.see(each, after_us=10 * SECOND)
+    first, last = ask(record.cluster).items
+    assert (first.cause.code, last.cause.code) == ("scheduling.cordons", "scheduling.affinity")
+    answer = why_at(record.cluster, last.gang, last.position)
+    assert_is_headline(last.cause, answer)
 
 
 @pytest.mark.slow(one_in=20)
@@ -236,8 +235,12 @@ def test_causes_in_a_file_agree_with_the_whole_answer_of_why(file):
         assert items
         for item in items:
             assert_is_headline(item.cause, cluster.why(item.cause.object, at=item.cause.position))
-            # The first code is that of the middle of a list, the second that of the middle of a burst.
-            assert item.cause.code not in ("scheduling.minimum", "scheduling.fitsNow")
+    # The first code is that of the middle of a list, the second that of the middle of a burst.
+    early = [
+        each.position for each in items if each.cause.code in ("scheduling.minimum", "scheduling.fitsNow")
+    ]
+    # That record has the verdict on a spare Pod before the bindings, while the gang still waits.
+    assert early == ([11] if file.stem == "extra-member-waits" else [])
 
 
 @pytest.mark.parametrize("seed", range(rounds(1, full=10)))

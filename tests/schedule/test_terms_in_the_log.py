@@ -86,7 +86,8 @@ def test_a_wait_turns_when_the_terms_of_its_gang_change(sqlite_store):
     world = Gang("native", gpus=0)
     world.see(*world.pods("p", annotations={REQUIRED: RACK}))
     cluster = stored_cluster(world, sqlite_store)
-    of_group = [each for each in cluster.log.read() if each.type.startswith("PodGroup")]
+    of_group = [each for each in cluster.log.read() if each.type.startswith("Pod")]
     turns = WaitTurns("default", of_group, ChangeRanges(cluster, cluster.position))
     with_terms = cluster.state.groups["default/g"].manifest
-    assert with_terms in [each.position for each in turns.edits_between(0, cluster.position)]
+    before, after = (turns.needs_at(each).rules for each in (with_terms - 1, with_terms))
+    assert before != after

@@ -1,5 +1,5 @@
 """The periods of a job's life: each run and each wait, with its cause, rejections, blockers and victims.
 
 Start with `periods.py`. `cutter.py` says where a cause can change, `waits.py` cuts a wait there,
-`at_rejections.py` serves `rejections`, `examination.py` asks `why`, and `items.py` has the words.
+`examination.py` asks `why`, and `items.py` has the words.
 """

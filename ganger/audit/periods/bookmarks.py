@@ -8,18 +8,19 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from ganger.audit.periods.cutter import CutterMemory
+from ganger.audit.periods.doubts import Doubt
 from ganger.audit.periods.examination import Examination
 from ganger.history.times.moments import Moment
 
 
 class Bookmark(NamedTuple):
-    """How far a wait was cut. `parts` has the beginning and the cause of each part.
+    """How far a wait was cut. `parts` has the beginning, the cause and the doubt of each part.
 
     Other jobs caused no turn up to the position `looked_at`, which is None if they need no further look.
     `foreign` is the turn that one of them has caused since the last examination.
     """
 
-    parts: tuple[tuple[Moment, Examination | None], ...]
+    parts: tuple[tuple[Moment, Examination | None, Doubt | None], ...]
     cutter: CutterMemory
     examined: Moment
     last_event_turn: int

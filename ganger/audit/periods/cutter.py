@@ -4,11 +4,11 @@
 2. a change of the cluster that concerns the job (`JobNeeds`);
 3. a change of the Pods that stay on the nodes which the present cause is about (`exposure.py`).
 
-`waits.py` asks `why` after each turn, and `at_rejections.py` only where a rejection follows one.
+`waits.py` asks `why` after each turn.
 """
 
 from bisect import bisect
-from collections.abc import Hashable, Iterable, Iterator, Sequence
+from collections.abc import Hashable, Iterator, Sequence
 from operator import attrgetter
 from typing import Final, NamedTuple
 
@@ -17,21 +17,16 @@ from ganger.audit.periods.exposure import Exposure
 from ganger.audit.periods.sweep import Sweep
 from ganger.audit.periods.turns import WaitTurns
 from ganger.history.times.moments import Moment
-from ganger.interpreting.findings.finding import Outlook
 
 _POSITION: Final = attrgetter("position")
 
 
 class OwnEvent(NamedTuple):
-    """An event of the waiting job. That of a rejection has its `reasons`, without figures and names.
-
-    If it `is_progress`, one of many equal Pods has got a node. That is no turn while the others only wait.
-    """
+    """An event of the waiting job. That of a rejection has its `reasons`, without figures and names."""
 
     position: int
     at: int
     reasons: Hashable = None
-    is_progress: bool = False
 
 
 class JobTurns(NamedTuple):
@@ -44,16 +39,8 @@ class JobTurns(NamedTuple):
         first, end = (bisect(self.events, each, key=_POSITION) for each in (after, last))
         return (self.events[index] for index in range(first, end))
 
-    def first_turn(self, own: Iterable[OwnEvent], after: int, last: int) -> Moment | None:
-        """Return the first of some `own` events, or a change of the cluster that comes before it."""
-        turn = next((Moment(each.position, each.at) for each in own), None)
-        change = next(self.changes.changes_between(after, turn.position if turn else last + 1), None)
-        return turn if change is None else Moment(change.position, change.at)
-
-    def has_certain_turn(self, after: int, last: int) -> bool:
-        """Whether there is a turn between two positions, whatever the cause is."""
-        own = (each for each in self.events_in(after, last) if each.reasons is None and not each.is_progress)
-        return self.first_turn(own, after, last) is not None
+    def rejections_in(self, after: int, last: int) -> Iterator[OwnEvent]:
+        return (each for each in self.events_in(after, last) if each.reasons is not None)
 
 
 class CutterMemory(NamedTuple):
@@ -90,8 +77,7 @@ class Cutter:
         if not is_confirmed:
             self._reasons.clear()
         if is_confirmed or (found is not None and found.needs_change):
-            self._reasons.update(each.reasons for each in self._turns.events_in(turn - 1, position))
-            self._reasons.discard(None)
+            self._reasons.update(each.reasons for each in self._turns.rejections_in(turn - 1, position))
         self.found, self._position = found, position
         self._searched, self._turn = position, None
 
@@ -104,8 +90,7 @@ class Cutter:
     def next_logged_turn(self, last: int) -> Moment | None:
         """Return the first turn up to the position `last` that can be found without a State."""
         if self._turn is None and self._searched < last:
-            own = filter(self._is_turn, self._turns.events_in(self._searched, last))
-            self._turn = self._turns.first_turn(own, self._searched, last)
+            self._turn = self._first_turn_in(self._searched, last)
             self._searched = last if self._turn is None else self._turn.position - 1
         return self._turn if self._turn is not None and self._turn.position <= last else None
 
@@ -115,10 +100,12 @@ class Cutter:
         near = (at for at, nodes in changes if self.exposure.includes_any(sweep.state_at(until), nodes))
         return next(near, None)
 
-    def _is_turn(self, event: OwnEvent) -> bool:
-        if event.is_progress:
-            return self.found is None or self.found.outlook is not Outlook.WAITING
-        return event.reasons not in self._reasons
+    def _first_turn_in(self, after: int, last: int) -> Moment | None:
+        """Return the job's first event that is no known rejection, or an earlier change of the cluster."""
+        own = (each for each in self._turns.events_in(after, last) if each.reasons not in self._reasons)
+        turn = next((Moment(each.position, each.at) for each in own), None)
+        change = next(self._turns.changes.changes_between(after, turn.position if turn else last + 1), None)
+        return turn if change is None else Moment(change.position, change.at)
 
 
 def is_same_cause(one: Examination | None, other: Examination | None) -> bool:

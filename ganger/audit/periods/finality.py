@@ -26,7 +26,7 @@ def final_moment(log: EventLog, now: int) -> Moment:
     While a recorder reads a cluster for the first time, nothing of that read is final.
     """
     # An event gets its time while the log is locked. So only an open write can add one before `now`.
-    if log.store.has_open_write(log.stream):
+    if log.has_store and log.store.has_open_write(log.stream):
         now = min(now, log.head().at)
     settled = now - LOOK_AHEAD_US - 1
     if (reads_since := RecordedLists(log).start_at(now)) is not None:

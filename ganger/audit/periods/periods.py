@@ -14,13 +14,14 @@ from typing import Final, NamedTuple
 
 from ganger.audit.periods.blockers import Blockers
 from ganger.audit.periods.cutter import JobTurns, OwnEvent
+from ganger.audit.periods.doubts import Doubt
 from ganger.audit.periods.examination import Examination, case_of_excerpt
 from ganger.audit.periods.log_times import LogTimes
 from ganger.audit.periods.rest_of_tree import lasting_changes_of_tree, root_above
 from ganger.audit.periods.sweep import BURST_US, Sweep
 from ganger.audit.periods.turns import WaitTurns, reasons_of
 from ganger.audit.periods.victims import PreemptionReports, reported_victims, victims_of_attempts
-from ganger.audit.periods.waits import Doubt, Wait, WaitPart, cut_waits
+from ganger.audit.periods.waits import Wait, WaitPart, cut_waits
 from ganger.domain import events as ev
 from ganger.domain.kube.times import LATEST
 from ganger.domain.state.state import State
@@ -59,6 +60,7 @@ class Period:
     about it. Its `examination` is the same, but while the job still lacks Pods, it counts those that exist.
     An idle period has an `ending` if the job had ended then, but went on later.
     `rejections` are those of schedulers. `victims` has the subjects of whole jobs as its keys.
+    `examined` has the moments of all examinations of a wait.
     If it `is_sketch`, only what `finality.py` calls final is right.
     """
 
@@ -75,6 +77,7 @@ class Period:
     ending: LifeState | None = None
     is_teardown: bool = False
     is_sketch: bool = False
+    examined: Sequence[Moment] = ()
 
     @property
     def state(self) -> LifeState:
@@ -152,7 +155,7 @@ class JobOutline:
         self._start = log.position_before_start()
         self._is_snapshot = excerpt.cluster.is_observed and is_snapshot_without_history(excerpt.cluster.state)
         reader = RejectionReader(excerpt.cluster)
-        self._rejections = list(
+        self.rejections = list(
             reader.read_containing(history.events, 0, excerpt.last_position, newest_first=False)
         )
         self._turns = JobTurns(self._own_events(), WaitTurns(excerpt.ref.namespace, history.events, changes))
@@ -167,6 +170,14 @@ class JobOutline:
                 self.waits[index] = wait
         self._end = self._periods.pop() if self._periods and self._periods[-1].ending else None
 
+    @property
+    def first_position(self) -> int:
+        return self._history.events[0].position
+
+    def index_at(self, position: int, at: int) -> int:
+        """Return the index of the uncut period that had begun by an event, or else of the first."""
+        return max(bisect(self._periods, (position, at), key=attrgetter("position", "since")) - 1, 0)
+
     def case_in(self, state: State, now: int) -> Case | None:
         return case_of_excerpt(self.excerpt, state, now)
 
@@ -178,7 +189,7 @@ class JobOutline:
         state = (self._end and self._end.ending) or self._life.state
         job = JobPeriods(state, periods, self.excerpt.end_time, end)
         if periods:
-            for rejection in self._rejections:
+            for rejection in self.rejections:
                 job.period_at(rejection.position, rejection.at).rejections.append(rejection)
         return job
 
@@ -206,7 +217,7 @@ class JobOutline:
         )
 
     def _own_events(self) -> list[OwnEvent]:
-        reasons = {at: reasons_of(each) for each in self._rejections for at in each.events}
+        reasons = {at: reasons_of(each) for each in self.rejections for at in each.events}
         events = {each for each in self._history.events if each.type not in _NO_TURNS}
         if (root := root_above(self.excerpt, self._history.events)) is not None:
             first = self._history.events[0].position
@@ -251,9 +262,7 @@ class JobOutline:
         ends_in_run = following is not None and following.activity is PeriodActivity.RUNNING
         first, last = max(period.position, self._start), excerpt.last_position
         end = last + 1 if following is None else following.position
-        rejected = [
-            each.position for each in self._turns.events_in(first - 1, end - 1) if each.reasons is not None
-        ]
+        rejected = [each.position for each in self._turns.rejections_in(first - 1, end - 1)]
         if ends_in_run and until - period.since < MAX_PAUSE_US and not rejected:
             return None
         if self._is_snapshot:
@@ -298,6 +307,7 @@ class JobOutline:
                 opening=part.examination,
                 is_teardown=wait.is_teardown,
                 is_sketch=part.is_sketch,
+                examined=part.examined,
             )
             for part in parts
         ]

@@ -29,8 +29,6 @@ class Sweep:
     def __init__(self, cluster: ClusterView) -> None:
         self.cluster = cluster
         self.times = LogTimes(cluster.log)
-        self.may_skip = True
-        """Set it to False while a later call of `changes_of_stays` needs all events from here on."""
         self._loaded: tuple[State, Occupancy] | None = None
         self._ahead: Iterator[ev.Event] = iter(())
         self._next: ev.Event | None = None
@@ -45,7 +43,7 @@ class Sweep:
             return self._load(position)
         state, occupancy = self._loaded
         is_far = position - state.position > 2 * snapshot_interval(state)
-        if position < state.position or (is_far and self.may_skip):
+        if position < state.position or is_far:
             return self._load(position)
         try:
             self._fold_until(state, occupancy, position)

@@ -1,13 +1,14 @@
 """What the turns of a wait (`cutter.py`) rest on, as far as they need no State.
 
 The job's shape says which changes of the cluster concern it (`JobNeeds`). The shape changes when a Pod is
-unlike the earlier Pods, a group's members change, or a spec is edited.
+unlike the earlier Pods, or a spec is edited.
 """
 
 from bisect import bisect
 from collections.abc import Hashable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property
+from operator import itemgetter
 
 import msgspec
 
@@ -16,22 +17,15 @@ from ganger.domain.events.envelope import canonical_json
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.node_selectors import Requirement, equals_requirement, selects_labels
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.objects import SchedulingSpec
 from ganger.domain.state.group_terms import scheduled_manifest
 from ganger.domain.state.stored_manifests import SpecCache, read_pod
 from ganger.history.change_ranges import ChangeRanges
 from ganger.history.followed_pods import decode_in_order
 from ganger.history.lasting_changes import namespace_concerned_by
 from ganger.history.logged_rejections import LoggedRejection
-from ganger.history.times.moments import Moment
 from ganger.interpreting.describing.rejection_reasons import attempt_likeness, general_words
 from ganger.interpreting.findings.changes import Change
 from ganger.store.chain import StoredEvent
-
-
-def pod_likeness(spec: SchedulingSpec) -> Hashable:
-    """Return a key that is equal for Pods which wait for the same thing."""
-    return spec.shape, spec.priority, spec.preemption_policy, spec.scheduler, spec.volumes, spec.entries
 
 
 @dataclass(frozen=True)
@@ -85,32 +79,23 @@ class WaitTurns:
         """Take the changes of a log that has grown, but not by an event of the job."""
         self._changes = changes
 
-    def edits_between(self, after: int, last: int) -> list[Moment]:
-        """Return the events at which the job's shape changed."""
-        if after >= last:
-            return []
-        return [moment for moment, _ in self._needs[self._count_until(after) : self._count_until(last)]]
-
     def changes_between(self, after: int, before: int) -> Iterator[Change]:
         """Yield the changes of the cluster that concern the job, in order. Both positions are exclusive."""
         changes = self._changes.between(after, before, self._namespace)
-        return (each for each in changes if self._needs_at(each.position).is_concerned_by(each))
+        return (each for each in changes if self.needs_at(each.position).is_concerned_by(each))
 
-    def _needs_at(self, position: int) -> JobNeeds:
-        return self._needs[self._count_until(position) - 1][1]
-
-    def _count_until(self, position: int) -> int:
-        return bisect(self._needs, position, key=lambda each: each[0].position)
+    def needs_at(self, position: int) -> JobNeeds:
+        return self._needs[bisect(self._needs, position, key=itemgetter(0)) - 1][1]
 
     @cached_property
-    def _needs(self) -> list[tuple[Moment, JobNeeds]]:
-        """The moments at which the job's shape changed, each with the needs from then on."""
+    def _needs(self) -> list[tuple[int, JobNeeds]]:
+        """The positions at which the job's shape changed, each with the needs from then on."""
         shape = _JobShape(self._namespace)
-        needs = [(Moment(0, 0), shape.needs)]
+        needs = [(0, shape.needs)]
         for event in decode_in_order(self._events):
             is_edit = shape.apply(event.payload)
             if is_edit:
-                needs.append((Moment(event.position, event.at), shape.needs))
+                needs.append((event.position, shape.needs))
         return needs
 
 
@@ -131,14 +116,8 @@ class _JobShape:
     def apply(self, payload: ev.Payload) -> bool:
         """Return True if the event changes the shape."""
         match payload:
-            case ev.PodAdded():
-                return self._add_pod(payload.object) or payload.group is not None
-            case ev.PodUpdated(object=msgspec.Raw() as manifest):
-                return self._add_pod(manifest) or (payload.group is not None and payload.node is not None)
-            case ev.PodUpdated():
-                return payload.group is not None and (payload.node, payload.deletion) != (None, None)
-            case ev.PodDeleted() | ev.PodEvicted():
-                return payload.group is not None
+            case ev.PodAdded(object=manifest) | ev.PodUpdated(object=msgspec.Raw() as manifest):
+                return self._add_pod(manifest)
             case ev.Added() | ev.Updated(object=msgspec.Raw()):
                 return self._set_spec(ev.kind_of(payload), payload.key, scheduled_manifest(payload))
             case ev.ObjectObserved():
@@ -148,9 +127,17 @@ class _JobShape:
 
     def _add_pod(self, manifest: msgspec.Raw) -> bool:
         spec = self._pod_specs.read(read_pod(manifest))
-        if pod_likeness(spec) in self._likenesses:
+        likeness = (
+            spec.shape,
+            spec.priority,
+            spec.preemption_policy,
+            spec.scheduler,
+            spec.volumes,
+            spec.entries,
+        )
+        if likeness in self._likenesses:
             return False
-        self._likenesses.add(pod_likeness(spec))
+        self._likenesses.add(likeness)
         needs = self._needs
         self._needs = replace(
             needs,
@@ -172,6 +159,5 @@ class _JobShape:
 def reasons_of(rejection: LoggedRejection) -> Hashable:
     """Return a key that is equal for rejections which differ only in figures and names."""
     attempt = rejection.attempt
-    return rejection.reasons, general_words(rejection.message) if attempt is None else attempt_likeness(
-        attempt
-    )
+    words = general_words(rejection.message) if attempt is None else attempt_likeness(attempt)
+    return rejection.reasons, words

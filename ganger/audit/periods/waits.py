@@ -7,23 +7,26 @@ a cause passes, so these are turns, too:
 - the end of a usual delay, if the cause is one that passes with time.
 
 The turns of one burst share an examination: at its last rejection before a retry, or else at its end. A cause
-that does not outlast its burst gets no part, unless ganger has rejected the job for it.
+that does not outlast its burst gets no part, unless ganger has rejected the job for it. No examination
+passes over one of ganger's attempts that has other reasons, so each rejection has the cause of its part.
 
-If a turn of another job has changed nothing, the next such turn is put off until `CALM_US` have passed. After
-`MAX_EXAMINATIONS`, the examinations move apart, so that their number grows only with the logarithm of the
-wait's length. The same holds after `MAX_FOLLOWED_EVENTS`, from where other jobs are not followed.
+If a turn of another job has changed nothing, the next such turn is put off until `CALM_US` have passed, or
+until the job is rejected. After `MAX_EXAMINATIONS`, the examinations move apart, so that their number grows
+only with the logarithm of the wait's length.
+The same holds after `MAX_FOLLOWED_EVENTS`, from where other jobs are not followed.
 """
 
-import enum
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
+from itertools import takewhile
 from operator import attrgetter
 from typing import Final, NamedTuple
 
 from ganger.audit.periods.blockers import Blockers, BlockerSearch
 from ganger.audit.periods.bookmarks import Bookmark, Bookmarks, with_cause_only
-from ganger.audit.periods.cutter import Cutter, JobTurns, is_same_cause
+from ganger.audit.periods.cutter import Cutter, JobTurns, OwnEvent, is_same_cause
+from ganger.audit.periods.doubts import Doubt
 from ganger.audit.periods.examination import Examination, RecordedLists, examine
 from ganger.audit.periods.exposure import Reach
 from ganger.audit.periods.sweep import BURST_US, Sweep
@@ -31,7 +34,7 @@ from ganger.domain import events as ev
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.state import State
 from ganger.history.history import MAX_PAUSE_US
-from ganger.history.times.decisions import end_of_decision
+from ganger.history.times.decisions import end_of_decision, start_of_decision
 from ganger.history.times.moments import Moment
 from ganger.interpreting.findings.codes import Code
 from ganger.store.errors import DamagedEvent
@@ -51,15 +54,6 @@ _DELAYS_US: Final = tuple(seconds * SECOND for seconds in (61, 301, 601, 3601))
 """Just after the times for which `why` lets a program act, or a scheduler keeps nodes."""
 
 
-class Doubt(enum.Enum):
-    """Why the cause of a wait may have changed unnoticed."""
-
-    MANY_TURNS = enum.auto()
-    MANY_WAITS = enum.auto()
-    UNFOLLOWED = enum.auto()
-    NOT_LOGGED = enum.auto()
-
-
 class Wait(NamedTuple):
     """A time in which a job waited: from `first`, until the time `until`. `last` is its last position.
 
@@ -75,11 +69,15 @@ class Wait(NamedTuple):
     turns: JobTurns
     case_in: Callable[[State, int], Case | None]
     bookmarks: Bookmarks | None = None
+    needs_blockers: bool = True
 
 
 @dataclass
 class WaitPart:
-    """A part of a wait with one cause. `recount` is a later examination of a job that still lacks Pods."""
+    """A part of a wait with one cause. `recount` is a later examination of a job that still lacks Pods.
+
+    `examined` has the moments of all its examinations, unless it comes from a bookmark.
+    """
 
     first: Moment
     examination: Examination | None
@@ -87,6 +85,7 @@ class WaitPart:
     blockers: Blockers = field(default_factory=Blockers)
     recount: Examination | None = None
     is_sketch: bool = False
+    examined: list[Moment] = field(default_factory=list)
 
 
 class _Appointment(NamedTuple):
@@ -98,17 +97,23 @@ class _Appointment(NamedTuple):
     is_foreign: bool = False
 
 
-def cut_waits(sweep: Sweep, waits: Iterable[Wait]) -> list[list[WaitPart]]:
-    """Return the parts of each wait. The waits can be of many jobs: they share one pass through the log."""
+def cut_waits(
+    sweep: Sweep, waits: Iterable[Wait], give_way: Callable[[], None] = lambda: None
+) -> list[list[WaitPart]]:
+    """Return the parts of each wait. The waits can be of many jobs: they share one pass through the log.
+
+    `give_way` is called before each step, and can end the work with an exception.
+    """
     lists = RecordedLists(sweep.cluster.log)
     followers = [_Follower(wait, sweep, lists) for wait in waits]
     ahead = deque(sorted(followers, key=attrgetter("due")))
     begun: list[_Follower] = []
     while ahead or begun:
+        give_way()
         first = min([*begun, *([ahead[0]] if ahead else [])], key=attrgetter("due"))
         listeners = [each for each in begun if each.listens]
         if listeners and sweep.position is not None and sweep.position < first.due:
-            stops = (each.final_position for each in listeners if each.final_position > sweep.position)
+            stops = (each.next_stop_after(sweep.position) for each in listeners)
             _fold_burst(sweep, min([first.due, *stops]), listeners)
             continue
         if ahead and first is ahead[0]:
@@ -184,6 +189,7 @@ class _Follower:
         self._last_event_turn = wait.first.now
         self._count = 0
         self._calm_until = 0
+        self._end_of_attempt = 0
         self._hit: Moment | None = None
         self._has_foreign_turn = False
         self._bookmarks = wait.bookmarks
@@ -212,6 +218,21 @@ class _Follower:
     def listens(self) -> bool:
         return self._state is not None
 
+    def next_stop_after(self, position: int) -> int:
+        """Return how far the sweep may go at once: not beyond what is final, or an attempt of the job."""
+        if self._end_of_attempt <= position:
+            self._end_of_attempt = self._end_of_attempt_after(position)
+        if self.final_position > position:
+            return min(self.final_position, self._end_of_attempt)
+        return self._end_of_attempt
+
+    def _end_of_attempt_after(self, position: int) -> int:
+        """Return where ganger's next rejection of the job ends; without one, a position after the wait."""
+        rejection = next(self._wait.turns.rejections_in(position, self._wait.last), None)
+        if rejection is None or self._sweep.cluster.state.is_observe_only:
+            return max(position, self._wait.last) + 1
+        return end_of_decision(self._log, rejection.position)
+
     def follow(self, event: ev.Event) -> None:
         assert self._state is not None
         if self._search is not None:
@@ -235,13 +256,23 @@ class _Follower:
 
     def _take_foreign_turn(self, foreign: Moment) -> None:
         self._has_foreign_turn = True
-        turn = self._put_off(foreign, self._calm_until) if foreign.now < self._calm_until else foreign
+        turn = self._after_calm(foreign)
         if turn is None or (self._next is not None and self._next.turn.now <= turn.now):
             return
         if found := self._appointment_for(turn):
             # The sweep cannot go back. Where it has stopped depends on the other waits, so take the furthest.
-            reachable = min(self._sweep.times.position_at(foreign.now + BURST_US), self.due)
+            end_of_burst = self._sweep.times.position_at(foreign.now + BURST_US)
+            reachable = min(end_of_burst, self.due, self._end_of_attempt_after(found.turn.position - 1))
             self._next = found._replace(position=max(found.position, reachable), is_foreign=True)
+
+    def _after_calm(self, foreign: Moment) -> Moment | None:
+        """Return when the turn of another job counts; None if the wait ends before."""
+        if foreign.now >= self._calm_until:
+            return foreign
+        rejection = next(self._wait.turns.rejections_in(foreign.position, self._wait.last), None)
+        if rejection is not None and rejection.at <= self._calm_until + BURST_US:
+            return Moment(rejection.position, rejection.at)
+        return self._put_off(foreign, self._calm_until)
 
     def stop_listening(self) -> None:
         """Go on with the logged turns alone, since the events of other jobs are too many or damaged."""
@@ -261,7 +292,7 @@ class _Follower:
             self._keep(appointment)
 
     def _go_on_from(self, mark: Bookmark) -> None:
-        self.parts = [WaitPart(first, found, is_sketch=True) for first, found in mark.parts]
+        self.parts = [WaitPart(first, found, doubt, is_sketch=True) for first, found, doubt in mark.parts]
         self._cutter = Cutter(self._wait.turns, mark.cutter)
         self._examined, self._last_event_turn = mark.examined, mark.last_event_turn
         self._count, self._calm_until = mark.examinations, mark.calm_until
@@ -285,7 +316,7 @@ class _Follower:
         self._end_search(wait.until)
         self.is_done = True
         if bookmarks is not None and wait.is_over and bookmarks.is_final(Moment(wait.last + 1, wait.until)):
-            bookmarks.put(bookmarks.marks[-1]._replace(is_done=True))
+            bookmarks.put(self._bookmark()._replace(is_done=True))
 
     def _keep(self, appointment: _Appointment) -> None:
         state, case, examination = self._examine(appointment)
@@ -299,6 +330,7 @@ class _Follower:
             self._listen(state, case, found, appointment)
         now = appointment.now or max(appointment.turn.now, 0 if state is None else state.at)
         self._examined = Moment(appointment.position, now)
+        self.parts[-1].examined.append(self._examined)
         if appointment.now is None:
             self._last_event_turn = now
         self._count += 1
@@ -316,7 +348,7 @@ class _Follower:
     def _bookmark(self) -> Bookmark:
         memory = self._cutter.memory(self.final_position)
         return Bookmark(
-            parts=tuple((each.first, with_cause_only(each.examination)) for each in self.parts),
+            parts=tuple((each.first, with_cause_only(each.examination), each.doubt) for each in self.parts),
             cutter=memory._replace(found=with_cause_only(memory.found)),
             examined=self._examined,
             last_event_turn=self._last_event_turn,
@@ -386,8 +418,7 @@ class _Follower:
             return False
         if self._sweep.cluster.state.is_observe_only or part.examination is None:
             return True
-        own = self._wait.turns.events_in(part.first.position - 1, turn.position - 1)
-        return all(event.reasons is None for event in own)
+        return not any(self._wait.turns.rejections_in(part.first.position - 1, turn.position - 1))
 
     def _end_search(self, until: int) -> None:
         if self._search is not None:
@@ -403,7 +434,7 @@ class _Follower:
             self.stop_listening()
             return
         since = max(appointment.turn.now, self.parts[-1].first.now)
-        if not self.parts[-1].is_sketch:
+        if self._wait.needs_blockers and not self.parts[-1].is_sketch:
             self._search = self._search or BlockerSearch()
             with left_out_if_unreadable():
                 self._search.go_on_with(state, case, found, since)
@@ -440,7 +471,7 @@ class _Follower:
 
     def _appointment_for(self, turn: Moment) -> _Appointment | None:
         """Return when to examine the job after a turn; None if the turn only ends the wait."""
-        wait = self._wait
+        wait, turn = self._wait, self._with_its_rejection(turn)
         if self._count >= MAX_EXAMINATIONS and (paused := self._end_of_pause()) > turn.now + BURST_US:
             self.parts[-1].doubt = Doubt.MANY_TURNS
             if (later := self._put_off(turn, paused)) is None:
@@ -448,17 +479,36 @@ class _Follower:
             turn = later
         settled = turn.now + BURST_US
         end = min(max(self._sweep.times.position_at(settled), turn.position), wait.last)
-        own = (each for each in wait.turns.events_in(turn.position - 1, end) if each.at >= settled - BURST_US)
-        rejections = [each for each in own if each.reasons is not None]
-        if self._is_repair(turn, settled, is_rejected=bool(rejections)):
-            return None
+        rejections = [
+            each for each in wait.turns.rejections_in(turn.position - 1, end) if each.at >= turn.now
+        ]
         if rejections:
-            # A gang's shortest backoff is as long as a burst. A retry after it may have another cause.
-            before_retry = [each for each in rejections if each.at - rejections[0].at < BURST_US]
-            end = end_of_decision(self._log, before_retry[-1].position)
+            end = end_of_decision(self._log, self._last_of_round(rejections).position)
+        elif self._is_repair(turn):
+            return None
         if self._sweep.cluster.state.is_observe_only and end != wait.last:
             end = min(max(end, self._lists.end_at(self._time_of(turn.position))), wait.last)
         return _Appointment(end, turn)
+
+    def _with_its_rejection(self, turn: Moment) -> Moment:
+        """Move a turn to the job's own rejection if it is a part of that decision, as a nomination is."""
+        earlier = self._wait.turns.rejections_in(self._examined.position, turn.position - 1)
+        at_once = [each.position for each in earlier if each.at == turn.now]
+        if at_once and start_of_decision(self._log, turn.position) == at_once[-1]:
+            return Moment(at_once[-1], turn.now)
+        return turn
+
+    def _last_of_round(self, rejections: Sequence[OwnEvent]) -> OwnEvent:
+        """Return the last of a burst's rejections that share the examination of the first.
+
+        A gang's shortest backoff is as long as a burst, and a retry after it may have another cause.
+        Another scheduler's reasons become more exact within a burst, but each of ganger's attempts is whole.
+        """
+        first = rejections[0]
+        shared = (each for each in rejections if each.at - first.at < BURST_US)
+        if self._sweep.cluster.state.is_observe_only:
+            return list(shared)[-1]
+        return list(takewhile(lambda each: each.reasons == first.reasons, shared))[-1]
 
     def _put_off(self, turn: Moment, time: int) -> Moment | None:
         """Return a turn as if it came at a later time; None if the wait is no longer than that."""
@@ -469,8 +519,8 @@ class _Follower:
     def _end_of_pause(self) -> int:
         return self._examined.now + (self._examined.now - self._wait.first.now) // _LATE_PAUSE_SHARE
 
-    def _is_repair(self, turn: Moment, settled: int, *, is_rejected: bool) -> bool:
-        """Whether a turn comes just before the end of the wait, so that it leads to no further cause.
+    def _is_repair(self, turn: Moment) -> bool:
+        """Whether a turn without a rejection comes so late in the wait that it leads to no further cause.
 
         In the burst that began a cause, an examination can replace that cause. Only a rejection may do
         that in the seconds that Pods take to start.
@@ -478,8 +528,5 @@ class _Follower:
         wait = self._wait
         if not (self.parts and wait.is_over):
             return False
-        if self._can_replace_cause(turn):
-            return not is_rejected and wait.until - turn.now <= (
-                MAX_PAUSE_US if wait.ends_in_run else BURST_US
-            )
-        return settled >= wait.until
+        is_starting = wait.ends_in_run and self._can_replace_cause(turn)
+        return wait.until - turn.now <= (MAX_PAUSE_US if is_starting else BURST_US)

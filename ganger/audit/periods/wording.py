@@ -3,9 +3,9 @@
 from collections.abc import Iterable
 from typing import Final
 
+from ganger.audit.periods.doubts import Doubt
 from ganger.audit.periods.items import Life, LifePeriod, PeriodCause
 from ganger.audit.periods.periods import MAX_EXAMINED_WAITS, JobPeriods, Period
-from ganger.audit.periods.waits import Doubt
 from ganger.domain.kube.phrase import Audience
 from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.interpreting.workloads.lives.activity import PeriodActivity

@@ -1,4 +1,4 @@
-"""The causes and the jobs of rejections: what `why` said where `periods/at_rejections.py` asks it.
+"""The causes and the jobs of rejections. A rejection within a wait has the cause of its period.
 
-Start with `waits.py`.
+Start with `waits.py`. `examination.py` is for the rejections outside any wait.
 """

@@ -1,171 +1,144 @@
-"""Chooses the moment and the object at which a rejection is examined.
+"""Finds the job of a rejected gang, and examines a rejection that no period explains, as of a spare Pod.
 
-For a Pod without a group, the question is about its job, if that lacks nodes and its pending Pods are alike.
-A queue's refusal is about the job, too, unless that has further gangs or runs.
-A rejection in a list, or during one, is examined after the rest of the cluster was read. If a recorded gang
-seems to fit, it is examined again a second later, when the other changes of that moment have arrived.
+A rejection during a recorder's first read is examined after the rest of the cluster was read. If a recorded
+gang seems to fit, it is examined again a second later, when the other changes of that moment have arrived.
 """
 
+from collections.abc import Hashable, Iterator
+from contextlib import contextmanager
 from typing import Final, NamedTuple
 
+from ganger.audit.periods.bookmarks import Bookmarks
 from ganger.audit.periods.examination import NO_CAUSE, Examination, RecordedLists, case_in, examine
+from ganger.audit.periods.periods import JobOutline
 from ganger.audit.periods.sweep import BURST_US, Sweep
-from ganger.audit.rejection_items import RejectionCause
-from ganger.domain import events as ev
-from ganger.domain.kube.phrase import Audience, Ref
-from ganger.domain.objects import Pod
-from ganger.history.history import MAX_PAUSE_US, decode_attempt
+from ganger.audit.periods.waits import Wait
+from ganger.audit.wait_causes import WaitsOfJobs
+from ganger.domain.kube.phrase import Ref
+from ganger.domain.state.state import State
 from ganger.history.logged_rejections import LoggedRejection
 from ganger.history.lookup.jobs import top_owner_of
 from ganger.history.times.decisions import end_of_decision
+from ganger.history.times.moments import Moment
 from ganger.interpreting.findings.codes import Trait, codes_with
 from ganger.interpreting.findings.finding import Stage
-from ganger.interpreting.workloads.jobs.registry import REPEATING_KINDS
+from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
+from ganger.interpreting.workloads.jobs.ownership import ownership_index_for
 from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
+from ganger.report.job_index import JOB_CREATOR_KINDS
 from ganger.store.bounded_store import BoundedStore
-from ganger.store.chain import StoredEvent
-from ganger.store.log import ATTEMPT
+from ganger.store.log import EventLog
 from ganger.why.case.case import Case
-from ganger.why.waiting.failed_checks import CheckGuard
+from ganger.worker.cluster_view import ClusterView
 
 _MAX_CACHED: Final = 20_000
+_MAX_CACHED_WAITS: Final = 5_000
 
 
-class ExaminedGang(NamedTuple):
-    """An examination of the subject `object`, which is a rejected gang or its `job`."""
+class Owners(NamedTuple):
+    """The `top` owner of a gang, and the `job` that has its periods. They differ for the Job of a CronJob."""
 
-    found: Examination
-    position: int
-    """The rejection's position if that was an attempt, although its decision may end later."""
-    object: str
-    job: str
-
-    def render_for(self, audience: Audience) -> RejectionCause:
-        return RejectionCause(
-            position=self.position,
-            object=self.object,
-            job=self.job,
-            code=self.found.code,
-            outlook=self.found.outlook,
-            summary=audience.render(self.found.summary),
-            detail=audience.render(self.found.detail),
-        )
+    top: Ref
+    job: Ref
 
 
-class ExaminationCache(BoundedStore[ExaminedGang]):
-    """The examinations of one log, by gang and position. They never change, so all readers can share them."""
+class ExaminationCache:
+    """What was found in one log. Later events do not change it, so all readers can share it."""
 
     def __init__(self) -> None:
-        super().__init__(_MAX_CACHED)
-        self.outdated = BoundedStore[bool](_MAX_CACHED)
-        """Whether other jobs have caused a turn, by the positions of an examination and a later rejection."""
+        self.owners = BoundedStore[Owners](_MAX_CACHED)
+        self.outside_waits = BoundedStore[Examination](_MAX_CACHED)
+        self._bookmarks = BoundedStore[Bookmarks](_MAX_CACHED_WAITS)
 
+    @contextmanager
+    def keeping_progress(self, log: EventLog, waits: WaitsOfJobs, final: Moment) -> Iterator[WaitsOfJobs]:
+        """Yield waits that go on from their bookmarks. Keep the new ones, even after a deadline."""
+        start = log.position_before_start()  # a wait that began before a prune is cut from the new start
+        used: dict[Hashable, Bookmarks] = {}
 
-def ends_wait(gang: str, event: StoredEvent) -> bool:
-    """Return True if an event of the gang's history gives a member its node, or deletes the gang."""
-    if event.type == ATTEMPT:
-        return decode_attempt(event).outcome == "scheduled"
-    return event.type == ev.PodPlaced.__name__ or deletes_gang(gang, event)
+        def with_bookmarks(job: JobOutline, wait: Wait) -> Wait:
+            key = start, job.excerpt.ref, job.first_position, wait.first
+            earlier = self._bookmarks.get(key)
+            if earlier is None or earlier.final > final:
+                earlier = Bookmarks(final)
+            used[key] = earlier.before(wait.until, final)
+            return wait._replace(bookmarks=used[key])
 
-
-def deletes_gang(gang: str, event: StoredEvent) -> bool:
-    return event.type == f"{gang.partition('/')[0]}Deleted"
+        try:
+            yield {job: {at: with_bookmarks(job, own[at]) for at in own} for job, own in waits.items()}
+        finally:
+            for key, bookmarks in used.items():
+                self._bookmarks.put(key, bookmarks)
 
 
 class PastGangs:
     """Looks at gangs as they were when they were rejected. It is fastest in the order of the log."""
 
-    def __init__(self, sweep: Sweep, cache: ExaminationCache) -> None:
-        self._cluster = cluster = sweep.cluster
-        self._log = cluster.log
+    def __init__(self, cluster: ClusterView, cache: ExaminationCache) -> None:
+        self._cluster = cluster
         self._cache = cache
-        self._sweep = sweep
-        self._later_sweep = Sweep(cluster)
+        self._sweep = Sweep(cluster)
         self._lists = RecordedLists(cluster.log)
 
-    def examine(self, rejection: LoggedRejection) -> ExaminedGang:
-        """Examine a rejection. If a gang seems to fit, a record may still lack what its scheduler knew."""
-        first = self._examine_once(self._sweep, rejection, self._position_to_examine(rejection))
-        if rejection.attempt is not None:
-            return first._replace(position=rejection.position)
-        if first.found.code not in codes_with(Trait.SEEMS_TO_FIT):
+    def owners_of(self, rejection: LoggedRejection) -> Owners:
+        owners = self._cache.owners.get(rejection.position)
+        if owners is None:
+            state = self._sweep.state_at(self._position_to_examine(rejection))
+            owners = _owners_in(self._cluster, state, Ref.parse(rejection.gang))
+            self._cache.owners.put(rejection.position, owners)
+        return owners
+
+    def examine(self, rejection: LoggedRejection) -> Examination:
+        """Return what `why` says about the gang."""
+        first = self._examine_at(rejection.gang, self._position_to_examine(rejection))
+        if rejection.attempt is not None or first.code not in codes_with(Trait.SEEMS_TO_FIT):
             return first
-        position = rejection.while_standing(self._log.position_at(rejection.time_of_reasons + BURST_US))
-        later = self._examine_once(self._later_sweep, rejection, max(position, first.position))
-        return later if later.found.needs_change else first
+        settled = rejection.while_standing(
+            self._cluster.log.position_at(rejection.time_of_reasons + BURST_US)
+        )
+        later = self._examine_at(rejection.gang, max(settled, first.position))
+        return later if later.needs_change else first
 
-    def _examine_once(self, sweep: Sweep, rejection: LoggedRejection, position: int) -> ExaminedGang:
-        key = rejection.gang, rejection.stage, position
-        examined = self._cache.get(key)
-        if examined is None:
-            examined = _examine(sweep, rejection, position)
-            examined = examined._replace(found=examined.found._replace(findings=()))
-            self._cache.put(key, examined)
-        return examined
-
-    def job_of(self, rejection: LoggedRejection) -> str:
-        case = _case_of(self._sweep, rejection, self._position_to_examine(rejection))
-        return rejection.gang if case is None else _job_of(case).subject
+    def _examine_at(self, gang: str, position: int) -> Examination:
+        key = gang, position
+        found = self._cache.outside_waits.get(key)
+        if found is None:
+            state = self._sweep.state_at(position)
+            case = case_in(self._cluster, state, state.at, Ref.parse(gang))
+            found = Examination.of_findings(position, state.at, [NO_CAUSE]) if case is None else examine(case)
+            self._cache.outside_waits.put(key, found._replace(findings=()))
+        return found
 
     def _position_to_examine(self, rejection: LoggedRejection) -> int:
         """Return the end of the rejection. If it was read in a list, the rest of the cluster must follow."""
         if rejection.attempt is not None:
-            return end_of_decision(self._log, rejection.position)
+            return end_of_decision(self._cluster.log, rejection.position)
         if is_snapshot_without_history(self._cluster.state):
             return self._cluster.position
+        end = self._lists.end_at(rejection.time_of_reasons)
         if rejection.stage is not Stage.SCHEDULING:  # the object that reports it follows in the same batch
-            return rejection.while_standing(self._lists.end_at(rejection.time_of_reasons))
-        if not self._was_read_in_list(rejection):
+            return rejection.while_standing(end)
+        if self._lists.start_at(rejection.at) is None:
             return rejection.position
-        end = self._lists.end_at(rejection.at)
-        later = self._log.history(rejection.gang, after=rejection.position, until=end)
-        return next((event.position - 1 for event in later if ends_wait(rejection.gang, event)), end)
-
-    def _was_read_in_list(self, rejection: LoggedRejection) -> bool:
-        """Return True for a verdict that precedes the end of a list, or is old and came with its object."""
-        log = self._log
-        if self._lists.end_at(rejection.at) > log.position_at(rejection.at):
-            return True
-        batch = log.history(rejection.gang, after=log.position_at(rejection.at - 1), until=rejection.position)
-        is_old = rejection.at - rejection.verdicts[0].since > MAX_PAUSE_US
-        return is_old and any(event.type.endswith("Added") for event in batch)
+        deletion = f"{Ref.parse(rejection.gang).kind}Deleted"
+        later = self._cluster.log.history(rejection.gang, after=rejection.position, until=end)
+        return next((each.position - 1 for each in later if each.type == deletion), end)
 
 
-def _job_of(case: Case) -> Ref:
-    if case.record is None:
-        return top_owner_of(case.cluster, case.state, case.ref)
-    return case.job_of(case.record)
-
-
-def _case_of(sweep: Sweep, rejection: LoggedRejection, position: int) -> Case | None:
-    state = sweep.state_at(position)
-    return case_in(sweep.cluster, state, state.at, Ref.parse(rejection.gang))
-
-
-def _examine(sweep: Sweep, rejection: LoggedRejection, position: int) -> ExaminedGang:
-    gang, case = rejection.gang, _case_of(sweep, rejection, position)
+def _owners_in(cluster: ClusterView, state: State, gang: Ref) -> Owners:
+    case = case_in(cluster, state, state.at, gang)
     if case is None:
-        return ExaminedGang(Examination.of_findings(position, rejection.at, [NO_CAUSE]), position, gang, gang)
-    with CheckGuard(case.ref) as guard:
-        job = _job_of(case)
-        owner = Case(case.cluster, case.state, case.now, job)
-        is_of_queue = rejection.stage is Stage.QUEUE and job.kind not in REPEATING_KINDS
-        if is_of_queue and owner.job.groups == case.job.groups:
-            case = owner
-        elif _stands_for_pods_of(owner, case) and _says_why_pods_wait(of_job := examine(owner)):
-            return ExaminedGang(of_job, position, job.subject, job.subject)
-        return ExaminedGang(examine(case), position, case.ref.subject, job.subject)
-    assert guard.failure is not None
-    return ExaminedGang(Examination.of_findings(position, case.now, [guard.failure]), position, gang, gang)
+        return Owners(gang, gang)
+    top = top_owner_of(cluster, state, gang) if case.record is None else case.job_of(case.record)
+    if top == case.ref:  # the Pods that name one missing group are one job
+        return Owners(gang, gang)
+    if top.kind in JOB_CREATOR_KINDS:
+        return Owners(top, _created_job_of(case) or gang)
+    return Owners(top, top)
 
 
-def _stands_for_pods_of(owner: Case, case: Case) -> bool:
-    """One Pod may only have to wait for a node, while its job needs more nodes than there are."""
-    pod = case.record
-    if not isinstance(pod, Pod) or owner.ref == case.ref:
-        return False
-    return {each.spec.shape for each in owner.job.pending} == {pod.spec.shape}
-
-
-def _says_why_pods_wait(found: Examination) -> bool:
-    return found.outlook is not None and found.needs_change and found.findings[0].stage is Stage.SCHEDULING
+def _created_job_of(case: Case) -> Ref | None:
+    """Return the job just below the top owner."""
+    ownership = ownership_index_for(case.state, OwnerLookup.for_cluster(case.cluster), case.ref.namespace)
+    nodes = (ownership.node_of.get(each.subject) for each in (*case.job.groups, *case.job.pods))
+    return next((node.owner_chain[-2].ref for node in nodes if node and node.parent), None)

@@ -1,26 +1,20 @@
-"""Gives rejections their causes for one reader, and folds equal causes into waits.
+"""Gives each rejection the cause of its period, and folds the rejections of one period into a row.
 
-`periods/at_rejections.py` decides where `why` is asked. That depends only on earlier events, so a rejection
-has the same cause in each page and each period.
-
-Time may run out, so the newest parts of waits come first. But a State moves only forward, and an earlier
-State is costly to load. So the parts are examined in batches, each in the order of the log.
+With a deadline, the newest rejections come first. But a State can only move forward, and an earlier one is
+costly to load. So the rejections are explained in batches, each in the order of the log.
 """
 
-from collections.abc import Callable, Container, Hashable, Iterator, Mapping, Sequence
-from itertools import groupby, islice
+from collections import defaultdict
+from collections.abc import Callable, Container, Hashable, Iterator, Sequence
+from contextlib import suppress
+from itertools import batched, groupby, islice
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from ganger.audit.periods.at_rejections import RejectedWait, RejectionPass
-from ganger.audit.periods.sweep import Sweep
-from ganger.audit.rejection_causes.examination import (
-    ExaminationCache,
-    ExaminedGang,
-    PastGangs,
-    deletes_gang,
-)
-from ganger.audit.rejection_causes.pending import PendingTimes
+from ganger.audit.periods.finality import final_moment
+from ganger.audit.periods.periods import JobOutline, Period
+from ganger.audit.periods.waits import Wait
+from ganger.audit.rejection_causes.examination import ExaminationCache, Owners, PastGangs
 from ganger.audit.rejection_items import Rejection, RejectionCause, to_item
 from ganger.audit.rejections import (
     Paging,
@@ -29,10 +23,16 @@ from ganger.audit.rejections import (
     is_wanted_cause,
     select_rejections,
 )
-from ganger.domain.kube.phrase import Audience, always_visible
-from ganger.domain.kube.times import rfc3339_micro
+from ganger.audit.wait_causes import WaitCauses
+from ganger.domain.kube.phrase import Audience, Ref, always_visible
+from ganger.domain.kube.times import LATEST, rfc3339_micro
 from ganger.history.logged_rejections import LoggedRejection
 from ganger.history.selection import parse_period
+from ganger.history.times.decisions import start_of_decision
+from ganger.history.times.moments import Moment
+from ganger.history.times.present import present_time
+from ganger.interpreting.findings.finding import Stage
+from ganger.store.read_memory import remembering_reads
 from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.why.waiting.overview import CheckTimeLimit
 from ganger.worker.cluster_view import ClusterView
@@ -57,8 +57,22 @@ class FoldedWait(NamedTuple):
 
 
 class _Explained(NamedTuple):
-    rejection: LoggedRejection
+    """A cause, with what equal causes have in common, and the rejections by schedulers in its period."""
+
     cause: RejectionCause
+    key: Hashable
+    of_period: Sequence[LoggedRejection]
+
+
+class _Job(NamedTuple):
+    """The job of a rejection. It has no `outline` if the log shows no life of it."""
+
+    owners: Owners
+    outline: JobOutline | None
+
+
+class _OutOfTime(Exception):
+    """The deadline has passed, or the reader has left."""
 
 
 class WaitExaminer:
@@ -78,21 +92,24 @@ class WaitExaminer:
         unwanted: Callable[[], bool] = lambda: False,
     ) -> None:
         self._cluster = cluster
-        sweep, cache = Sweep(cluster), cache or ExaminationCache()
-        self._past = PastGangs(sweep, cache)
-        self._pass = RejectionPass(sweep, self._examine_if_possible, self._has_time, cache.outdated)
+        self._cache = cache or ExaminationCache()
+        self._past = PastGangs(cluster, self._cache)
         self._time_limit = CheckTimeLimit(deadline)
         self._sees = sees
         self._may_ask_why = may_ask_why
         self._unwanted = unwanted
-        self._jobs: dict[str, tuple[str | None, int]] = {}
+        self._explained: dict[int, _Explained] = {}
+        """By the position of a rejection."""
         self.notes: set[str] = set()
         self.codes: set[str] = set()
 
     def causes_of(self, rejections: Sequence[LoggedRejection]) -> dict[int, RejectionCause]:
         """Return the causes by the positions of `rejections`. A rejection that was not examined has none."""
-        waits = self._waits_of(rejections, until=None)
-        return {each.rejection.position: each.cause for wait in waits for each in wait}
+        self._explain(rejections)
+        found = (each.position for each in rejections if each.position in self._explained)
+        causes = {position: self._explained[position].cause for position in found}
+        self.codes.update(each.code for each in causes.values())
+        return causes
 
     def newest_waits(self, wanted: RejectionFilter, *, before: int, until: int) -> Iterator[FoldedWait]:
         """Yield each wait whose last wanted rejection up to `until` precedes `before`, the newest first.
@@ -104,44 +121,44 @@ class WaitExaminer:
         in_scope: Container[int] = range(period.last + 1)
         if wanted.object is not None:  # a Pod has only some rejections of its gang
             in_scope = {each.position for each in select_rejections(self._cluster, wanted, Paging())}
-        folded: dict[int, FoldedWait] = {}
-        skipped: set[int] = set()
-        remaining = (each for each in selected if each.position not in skipped)
-        while part := list(islice(remaining, _WAITS_AT_ONCE)):
-            unknown = [each for each in part if each.position not in folded]
-            for wait in self._waits_of(unknown, min(until, period.last)):
-                skipped.update(each.rejection.position for each in wait)
-                causes = {each.rejection.position: each.cause for each in wait}
+        last = min(until, period.last)
+        folded: set[int] = set()
+        for part in batched(
+            (each for each in selected if each.position not in folded), _WAITS_AT_ONCE, strict=False
+        ):
+            causes = self.causes_of(part)
+            for rejection in (each for each in part if each.position not in folded):
+                row = self._row_around(rejection)
+                folded.update(each.position for each in row)
                 shown = [
                     each
-                    for each in filter_rejections((each.rejection for each in wait), wanted)
-                    if each.position in in_scope and each.stood_in(period.after, period.last)
+                    for each in filter_rejections(row, wanted)
+                    if each.position in in_scope and each.stood_in(period.after, last)
                 ]
-                if shown and is_wanted_cause(wait[0].cause, wanted):
-                    last = shown[-1]
-                    skipped.remove(last.position)
-                    folded[last.position] = FoldedWait(
-                        to_item(last, causes[last.position]), len(shown), rfc3339_micro(shown[0].at)
-                    )
-            for rejection in part:
-                if rejection.position not in skipped:
-                    yield folded.get(rejection.position) or FoldedWait(
-                        to_item(rejection, None), 1, rfc3339_micro(rejection.at)
-                    )
+                cause = causes.get(rejection.position)
+                is_on_page = bool(shown) and shown[-1].position == rejection.position
+                if is_on_page and (cause is None or is_wanted_cause(cause, wanted)):
+                    yield FoldedWait(to_item(rejection, cause), len(shown), rfc3339_micro(shown[0].at))
 
     def job_of(self, rejection: LoggedRejection) -> str | None:
         """Return the subject of the gang's job; None if it is not examined. Ask in the order of the log."""
-        gang = rejection.gang
-        job, known_at = self._jobs.get(gang, (None, 0))
-        if job is not None:
-            events = self._cluster.log.history(gang, after=known_at, until=rejection.position)
-            if any(deletes_gang(gang, event) for event in events):
-                job = None
-        if job is None and self._has_time():
-            with left_out_if_unreadable():
-                job = self._past.job_of(rejection)
-        self._jobs[gang] = job, rejection.position
-        return job
+        with suppress(_OutOfTime), left_out_if_unreadable():
+            self._require_time()
+            return self._past.owners_of(rejection).top.subject
+        return None
+
+    def _row_around(self, rejection: LoggedRejection) -> list[LoggedRejection]:
+        """Return the gang's rejections in a row that have the period and the cause of this one."""
+        explained = self._explained.get(rejection.position)
+        if explained is None or rejection.stage is not Stage.SCHEDULING:
+            return [rejection]
+        of_gang = [each for each in explained.of_period if each.gang == rejection.gang]
+        self._explain(of_gang)
+        known = (each for each in of_gang if each.position in self._explained)
+        rows = (list(row) for _, row in groupby(known, key=lambda each: self._explained[each.position].key))
+        return next(
+            (row for row in rows if row[0].position <= rejection.position <= row[-1].position), [rejection]
+        )
 
     def _is_allowed(self, gang: str) -> bool:
         if self._may_ask_why(gang):
@@ -149,91 +166,99 @@ class WaitExaminer:
         self.notes.add(FORBIDDEN_NOTE)
         return False
 
-    def _has_time(self) -> bool:
-        if self._time_limit.allows_another() and not self._unwanted():
-            return True
-        self.notes.add(LATE_NOTE)
-        return False
+    def _require_time(self) -> None:
+        if not self._time_limit.allows_another() or self._unwanted():
+            self.notes.add(LATE_NOTE)
+            raise _OutOfTime
 
-    def _waits_of(self, rejections: Sequence[LoggedRejection], until: int | None) -> list[list[_Explained]]:
-        """Return the whole waits around `rejections` up to `until`; without it, as much as these need."""
+    def _explain(self, rejections: Sequence[LoggedRejection]) -> None:
+        """Explain as many rejections as the time allows."""
         allowed = [each for each in rejections if self._is_allowed(each.gang)]
-        if not allowed:
-            return []
-        allowed.sort(key=attrgetter("position"), reverse=True)
-        times: list[RejectedWait] = []
-        examinations: dict[int, ExaminedGang] = {}
-        for batch in self._in_batches(self._parts_by_urgency(allowed, until, times)):
-            examinations.update(self._pass.examinations_of(batch))
-        waits = [wait for time in times for wait in self._fold(time, examinations)]
-        asked = {each.position for each in rejections}
-        self.codes.update(
-            each.cause.code for wait in waits for each in wait if each.rejection.position in asked
-        )
-        return waits
+        newest_first = sorted(allowed, key=attrgetter("position"), reverse=True)
+        unknown = (each for each in newest_first if each.position not in self._explained)
+        if all(each.position in self._explained for each in allowed):
+            return
+        cluster = self._cluster
+        settled = final_moment(cluster.log, cluster.clock.now())
+        head = cluster.log.head()  # after that, so that it has all events that are final
+        final = min(settled, Moment(head.position, LATEST))
+        reader = WaitCauses(cluster, Moment(head.position, max(present_time(cluster), head.at)))
+        with suppress(_OutOfTime), remembering_reads(cluster.log):
+            for batch in self._in_batches(unknown):
+                self._explain_in_order(batch[::-1], reader, final)
 
-    def _parts_by_urgency(
-        self, newest_first: Sequence[LoggedRejection], until: int | None, times: list[RejectedWait]
-    ) -> Iterator[RejectedWait]:
-        """Yield the parts of waits that have some rejections, and with `until` the rest of those waits.
-
-        Each pending time is added to `times` when it is read.
-        """
-        reader = PendingTimes(self._cluster, max(newest_first[0].position, until or 0))
-        by_position: dict[int, RejectedWait] = {}
-        left: dict[RejectedWait, None] = {}
-        for rejection in newest_first:
-            is_new = rejection.position not in by_position
-            if is_new and self._has_time() and (time := reader.wait_around(rejection)):
-                times.append(time)
-                for each in reversed(time.split()):
-                    left[each] = None
-                    by_position.update((own.position, each) for own in each.rejections)
-            if (part := by_position.get(rejection.position)) is not None and part in left:
-                del left[part]
-                yield part
-        if until is not None:
-            yield from left
-
-    def _in_batches(self, parts: Iterator[RejectedWait]) -> Iterator[list[RejectedWait]]:
+    def _in_batches(self, rejections: Iterator[LoggedRejection]) -> Iterator[list[LoggedRejection]]:
         """Yield growing batches. At the pace of the last batch, each takes at most half of the time left."""
         before = self._time_limit.seconds_left()
-        if before is None:
-            yield list(parts)
-            return
         size = 1
-        while batch := list(islice(parts, size)):
+        while batch := list(islice(rejections, None if before is None else size)):
             yield batch
             left = self._time_limit.seconds_left() or 0
-            spent = before - left
+            spent = (before or 0) - left
             if 2 * spent * _BATCH_GROWTH <= left or spent <= 0:
                 size *= _BATCH_GROWTH
             else:
                 size = max(1, int(size * left / (2 * spent)))
             before = left
 
-    def _examine_if_possible(self, rejection: LoggedRejection) -> ExaminedGang | None:
-        if self._may_ask_why(rejection.gang) and self._has_time():
+    def _explain_in_order(
+        self, rejections: Sequence[LoggedRejection], reader: WaitCauses, final: Moment
+    ) -> None:
+        jobs = self._jobs_of(rejections, reader)
+        rejections = [each for each in rejections if each.position in jobs]
+        waits: defaultdict[JobOutline, dict[int, Wait]] = defaultdict(dict)
+        for rejection in rejections:
+            if (job := jobs[rejection.position].outline) is not None:
+                own, index = waits[job], job.index_at(rejection.position, rejection.at)
+                if index in job.waits:
+                    own[index] = job.waits[index]
+        with self._cache.keeping_progress(self._cluster.log, waits, final) as with_bookmarks:
+            periods = reader.periods_of(with_bookmarks, self._require_time)
+        for rejection in (each for each in rejections if each.position not in self._explained):
+            owners, job = jobs[rejection.position]
+            period = None
+            if job is not None and periods[job].periods:
+                period = periods[job].period_at(rejection.position, rejection.at)
             with left_out_if_unreadable():
-                return self._past.examine(rejection)
-        return None
+                self._take_cause(rejection, owners, period)
 
-    def _fold(
-        self, time: RejectedWait, examinations: Mapping[int, ExaminedGang]
-    ) -> Iterator[list[_Explained]]:
-        """Yield for each gang of a pending time its rejections in a row that have one cause and outlook."""
+    def _jobs_of(self, rejections: Sequence[LoggedRejection], reader: WaitCauses) -> dict[int, _Job]:
+        """Return the jobs by the positions of rejections. Those that need a damaged event are left out."""
+        jobs: dict[int, _Job] = {}
+        by_name: dict[Ref, list[JobOutline]] = {}
+        for rejection in (each for each in rejections if each.position not in jobs):
+            self._require_time()
+            with left_out_if_unreadable():
+                owners = self._past.owners_of(rejection)
+                if owners.job not in by_name:
+                    by_name[owners.job] = reader.jobs_named(owners.job)
+                    for job in by_name[owners.job]:
+                        jobs |= {each.position: _Job(owners, job) for each in job.rejections}
+                begun = (
+                    each for each in by_name[owners.job][::-1] if each.first_position <= rejection.position
+                )
+                jobs.setdefault(rejection.position, _Job(owners, next(begun, None)))
+        return jobs
 
-        def key_of(rejection: LoggedRejection) -> Hashable:
-            found = examinations[rejection.position].found
-            return found.code, found.cause_key
-
-        def explained(rejection: LoggedRejection) -> _Explained:
-            audience = Audience(rejection.namespace, self._sees)
-            return _Explained(rejection, examinations[rejection.position].render_for(audience))
-
-        examined = (
-            each for each in time.rejections if each.position in examinations and self._may_ask_why(each.gang)
+    def _take_cause(self, rejection: LoggedRejection, owners: Owners, period: Period | None) -> None:
+        """Give the cause of a period to all its rejections. If it has none, examine this rejection alone."""
+        of_period = [] if period is None else period.rejections
+        if period is not None and period.opening is not None:
+            found, asked, is_exact = period.opening, owners.job.subject, period.doubt is None
+            sharing = [rejection, *(each for each in of_period if self._may_ask_why(each.gang))]
+        else:
+            self._require_time()
+            found, asked, is_exact = self._past.examine(rejection), rejection.gang, True
+            sharing = [rejection]
+        audience = Audience(rejection.namespace, self._sees)
+        cause = RejectionCause(
+            position=start_of_decision(self._cluster.log, found.position) or found.position,
+            object=asked,
+            job=owners.top.subject,
+            code=found.code,
+            outlook=found.outlook,
+            summary=audience.render(found.summary),
+            detail=audience.render(found.detail),
+            exact=is_exact,
         )
-        for _, in_a_row in groupby(examined, key=key_of):
-            for _, of_gang in groupby(sorted(in_a_row, key=attrgetter("gang")), key=attrgetter("gang")):
-                yield list(map(explained, of_gang))
+        self._explained |= {each.position: _Explained(cause, found.cause_key, of_period) for each in sharing}

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from ganger.audit.periods.blockers import Blockers
-from ganger.audit.periods.waits import Doubt
+from ganger.audit.periods.doubts import Doubt
 from ganger.audit.story.blocker_texts import summarize_blockers
 from ganger.audit.story.credit import Placement, needed_freers, placement_at, spare_room
 from ganger.audit.story.endings import GOT_ROOM, OTHER_CAUSE, PASSED, UNGATED, UNTOLD

@@ -107,9 +107,61 @@ def test_rejection_after_an_endless_pod_has_its_own_outlook(live):
     live.apply(job("long", gpu=4, node="n1"), job("short", 900, gpu=4, node="n1"), *gang("g", 2)).wait(600)
     live.apply(pod("notebook", gpu=1, restartPolicy="Always", node="n2")).wait(600)
 
-    items = find_rejections(live.cluster, RejectionFilter(), examiner=WaitExaminer(live.cluster)).items
+    assert [each.cause.outlook for each in explained(live)] == ["waiting", "stuck"]
 
-    assert [each.cause.outlook for each in items] == ["waiting", "stuck"]
+
+def explained(live):
+    return find_rejections(live.cluster, RejectionFilter(), examiner=WaitExaminer(live.cluster)).items
+
+
+def test_rejection_soon_after_a_fruitless_examination_cuts_the_wait(live):
+    live.apply(job("long", gpu=4, node="n1"), job("short", 606, gpu=4, node="n1"), *gang("g", 2)).wait(600)
+    live.apply(pod("sidecar", cpu="1", restartPolicy="Always", node="n2")).wait(3)
+    live.apply(pod("notebook", gpu=1, restartPolicy="Always", node="n2")).wait(600)
+
+    life = life_of(live, "PodGroup/default/g")
+
+    assert [(each.cause.outlook, each.rejections) for each in life.periods] == [("waiting", 1), ("stuck", 1)]
+    assert [each.cause.outlook for each in explained(live)] == ["waiting", "stuck"]
+
+
+def test_rejections_of_a_period_have_its_cause_and_are_as_exact_as_it_is(live, monkeypatch):
+    monkeypatch.setattr(waits, "MAX_EXAMINATIONS", 2)
+    live.apply(*gang("g", 9)).wait(60)
+    for number in range(3, 9):
+        live.apply(node(f"n{number}", gpu=8, labels={"pool": "a"})).wait(20)
+
+    (period,) = life_of(live, "PodGroup/default/g").periods
+    told = [(each.cause.summary, each.cause.exact) for each in explained(live)]
+
+    assert told == [(period.cause.summary, False)] * period.rejections
+
+
+def test_preemption_in_the_last_second_of_a_wait_has_a_period(live):
+    live.apply(priority_class("high", 100))
+    high = {"priorityClassName": "high"}
+    live.apply(job("victim", node="n1", terminationGracePeriodSeconds=1), job("other", node="n2", **high))
+    live.apply(node("n1", gpu=8, labels={"pool": "a"}) | {"spec": {"unschedulable": True}})
+    live.apply(job("urgent", **high)).wait(600)
+    live.apply(node("n1", gpu=8, labels={"pool": "a"})).wait(60)
+
+    *_, last_wait, run = life_of(live, "Pod/default/urgent").periods
+
+    assert (last_wait.cause.code, last_wait.rejections, run.activity) == (
+        "scheduling.preemption",
+        1,
+        "running",
+    )
+    assert explained(live)[-1].cause.code == "scheduling.preemption"
+
+
+def test_spare_pod_has_a_cause_of_its_own(live):
+    live.apply(group("g", 2), *gang("g", 3)[1:]).wait(60)
+
+    (run,) = life_of(live, "PodGroup/default/g").periods
+
+    assert (run.activity, run.cause) == ("running", None)
+    assert [each.cause.outlook for each in explained(live)] == [None] * run.rejections != []
 
 
 def test_hold_of_another_gang_names_that_gang(live):
