@@ -10,8 +10,8 @@ from functools import cached_property, partial
 from itertools import batched
 from typing import Final, NamedTuple
 
+from ganger.audit.periods.job_needs import JobNeeds
 from ganger.audit.periods.sweep import Sweep
-from ganger.audit.periods.turns import JobNeeds
 from ganger.changes.earlier_waits import EarlierWait, EarlierWaits, ExaminedTime, waits_of
 from ganger.changes.items import JobHarm
 from ganger.changes.past_harm import PastResults

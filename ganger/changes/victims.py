@@ -5,7 +5,7 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Final, NamedTuple
 
-from ganger.audit.periods.turns import JobNeeds
+from ganger.audit.periods.job_needs import JobNeeds
 from ganger.changes.hints import LIST_NOTES, SET_END
 from ganger.changes.items import JobHarm
 from ganger.changes.past_harm import PastHarm

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from ganger.api.pages.lists import list_gangs
-from ganger.audit.periods.turns import WaitTurns
+from ganger.audit.periods.job_needs import RelevantChanges
 from ganger.domain import events as ev
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.history.change_ranges import ChangeRanges
@@ -82,12 +82,12 @@ def test_terms_outlast_a_change_of_the_object_and_end_with_their_cause(sqlite_st
     assert "with its own minimum again" in history
 
 
-def test_a_wait_turns_when_the_terms_of_its_gang_change(sqlite_store):
+def test_the_needs_of_a_job_follow_the_terms_of_its_gang(sqlite_store):
     world = Gang("native", gpus=0)
     world.see(*world.pods("p", annotations={REQUIRED: RACK}))
     cluster = stored_cluster(world, sqlite_store)
     of_group = [each for each in cluster.log.read() if each.type.startswith("Pod")]
-    turns = WaitTurns("default", of_group, ChangeRanges(cluster, cluster.position))
+    changes = RelevantChanges("default", of_group, ChangeRanges(cluster, cluster.position))
     with_terms = cluster.state.groups["default/g"].manifest
-    before, after = (turns.needs_at(each).rules for each in (with_terms - 1, with_terms))
+    before, after = (changes.needs_at(each).rules for each in (with_terms - 1, with_terms))
     assert before != after

@@ -1,6 +1,6 @@
-"""Keeps how far the waits of each job were cut, and notices when a wait that lasts has a turn.
+"""Keeps how far the waits of each job were cut, and notices when the cause of a lasting wait may change.
 
-So a waiting job costs an examination only after a turn, and only from its last turn on.
+So a waiting job costs an examination only after such a trigger, and only from its last one on.
 """
 
 from collections.abc import Callable, Collection
@@ -8,7 +8,7 @@ from typing import Final
 
 from ganger.audit.periods.bookmarks import Bookmarks
 from ganger.audit.periods.sweep import Sweep
-from ganger.audit.periods.waits import Wait, find_final_turns
+from ganger.audit.periods.waits import Wait, find_final_triggers
 from ganger.history.change_ranges import ChangeRanges
 from ganger.history.times.moments import Moment
 from ganger.worker.cluster_view import ClusterView
@@ -20,13 +20,13 @@ _MAX_SWEPT: Final = 50_000
 class KeptWaits:
     """The waits of the jobs with one name, as one examination leaves them. They are final up to `final`.
 
-    It goes on from an `earlier` examination, so that periods before the time `needed_from` can be sketches.
+    It goes on from an `earlier` examination, so periods before `needed_from` may have only final fields.
     """
 
     def __init__(self, final: Moment, earlier: KeptWaits | None = None, needed_from: int = 0) -> None:
         self.lasting: Wait | None = None
         self.is_watched = False
-        """While this is true, the wait that lasts has had no further turn that is final."""
+        """While this is true, the wait that lasts has had no further trigger that is final."""
         self._final = final
         self._needed_from = needed_from
         self._earlier = {} if earlier is None else dict(earlier._bookmarks)
@@ -46,7 +46,7 @@ class KeptWaits:
         self.is_watched = self.lasting is not None and bool(self._bookmarks[self.lasting.first].marks)
 
 
-class TurnWatch:
+class TriggerWatch:
     """Follows the final part of a log for all waits that last, with one State that only moves forward."""
 
     def __init__(self, cluster: ClusterView) -> None:
@@ -57,7 +57,7 @@ class TurnWatch:
     def advance(
         self, watched: Collection[KeptWaits], present: Moment, final: Moment, give_way: Callable[[], None]
     ) -> None:
-        """End the watch of the waits that have a turn up to `final`. Their jobs must have no new events."""
+        """End the watch of the waits with a trigger up to `final`. Their jobs must have no new events."""
         sweep, self._sweep = self._sweep, None  # a read that fails leaves nothing to build on
         if not watched:
             return
@@ -65,8 +65,10 @@ class TurnWatch:
             sweep, self._renews_at = Sweep(self._cluster), final.position + _MAX_SWEPT
         changes = ChangeRanges(self._cluster, present.position)
         waits = [_prolonged(each.lasting, present, final, changes) for each in watched]
-        for kept, has_turn in zip(watched, find_final_turns(sweep, waits, final, give_way), strict=True):
-            kept.is_watched = not has_turn
+        for kept, has_trigger in zip(
+            watched, find_final_triggers(sweep, waits, final, give_way), strict=True
+        ):
+            kept.is_watched = not has_trigger
         self._sweep = sweep
 
 
@@ -74,5 +76,5 @@ def _prolonged(wait: Wait | None, present: Moment, final: Moment, changes: Chang
     assert wait is not None
     assert wait.bookmarks is not None
     wait.bookmarks.final = final
-    wait.turns.changes.go_on_with(changes)
+    wait.triggers.changes.go_on_with(changes)
     return wait._replace(last=present.position, until=present.now)

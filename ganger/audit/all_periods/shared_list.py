@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from typing import Final, NamedTuple
 
 from ganger.audit.all_periods.entries import Entry, entries_of
-from ganger.audit.all_periods.kept_waits import KeptWaits, TurnWatch
+from ganger.audit.all_periods.kept_waits import KeptWaits, TriggerWatch
 from ganger.audit.all_periods.roster import JobName, JobRoster
 from ganger.audit.periods.examination import RecordedLists
 from ganger.audit.periods.finality import final_moment
@@ -57,9 +57,11 @@ class _Examined(NamedTuple):
             for period in lasting
         )
 
-    def has_sketch(self, after: Moment, last: Moment) -> bool:
+    def has_incomplete_period(self, after: Moment, last: Moment) -> bool:
         return any(
-            after < each.place <= last for each in self.entries if each.period and each.period.is_sketch
+            after < each.place <= last
+            for each in self.entries
+            if each.period and each.period.has_only_final_fields
         )
 
     def has_entry(self, after: Moment, last: Moment) -> bool:
@@ -78,7 +80,7 @@ class SharedPeriodList:
         self._roster: JobRoster | None = None
         self._examined: dict[JobName, _Examined] = {}
         self._begins = 0
-        self._watch = TurnWatch(cluster)
+        self._watch = TriggerWatch(cluster)
         self._watched_until = self._progress
         self._asked: deque[int] = deque(maxlen=_RECENT_READERS)
         self._give_way: Callable[[], None] = lambda: None
@@ -155,7 +157,7 @@ class SharedPeriodList:
     def _is_outdated(self, roster: JobRoster, name: JobName, after: Moment, last: Moment) -> bool:
         """Whether a name may have other entries in a part of the list than those that were found."""
         known = self._examined.get(name)
-        if known is None or known.has_sketch(after, last):
+        if known is None or known.has_incomplete_period(after, last):
             return True
         if known.progress == self._progress:
             return False

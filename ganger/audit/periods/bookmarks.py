@@ -1,7 +1,7 @@
 """Lets the cutting of a wait go on from what is final (`finality.py`), when the log has grown.
 
-A bookmark has no blockers. So the parts that began before it are *sketches*: only what is final is right.
-So are those that begin after what is final, since no reader gets them yet.
+A bookmark has no blockers. So in the parts that began before it, only the final fields are right.
+The same holds for those that begin after what is final, since no reader gets their blockers yet.
 """
 
 from dataclasses import dataclass, field
@@ -16,14 +16,14 @@ from ganger.history.times.moments import Moment
 class Bookmark(NamedTuple):
     """How far a wait was cut. `parts` has the beginning, the cause and the doubt of each part.
 
-    Other jobs caused no turn up to the position `looked_at`, which is None if they need no further look.
-    `foreign` is the turn that one of them has caused since the last examination.
+    Other jobs triggered no examination up to the position `looked_at`, which is None if they need no further
+    look. `foreign` is when one of them may have changed the cause since the last examination.
     """
 
     parts: tuple[tuple[Moment, Examination | None, Doubt | None], ...]
     cutter: CutterMemory
     examined: Moment
-    last_event_turn: int
+    last_event_trigger: int
     examinations: int
     calm_until: int
     looked_at: int | None
@@ -43,7 +43,7 @@ class Bookmarks:
     ahead: dict[Moment, Examination] = field(default_factory=dict)
 
     def before(self, time: int, final: Moment) -> Bookmarks:
-        """Return those from which the parts that begin at a time or later are no sketches."""
+        """Return those from which the parts that begin at a time or later get all their fields."""
         marks = [each for each in self.marks if each.parts[-1][0].now < time]
         return Bookmarks(final, marks, dict(self.ahead))
 

@@ -1,10 +1,12 @@
-"""Decides how long an examination of a waiting job holds: until the next *turn*. A turn is
+"""Decides how long an examination of a waiting job holds: until its cause may have changed.
 
-1. an event of the job itself. A rejection is a turn only if its reasons are new;
+Each possible change of cause triggers another examination. The triggers are
+
+1. an event of the job itself. A rejection is a trigger only if its reasons are new;
 2. a change of the cluster that concerns the job (`JobNeeds`);
 3. a change of the Pods that stay on the nodes which the present cause is about (`exposure.py`).
 
-`waits.py` asks `why` after each turn.
+`waits.py` asks `why` after each trigger.
 """
 
 from bisect import bisect
@@ -14,8 +16,8 @@ from typing import Final, NamedTuple
 
 from ganger.audit.periods.examination import Examination
 from ganger.audit.periods.exposure import Exposure
+from ganger.audit.periods.job_needs import RelevantChanges
 from ganger.audit.periods.sweep import Sweep
-from ganger.audit.periods.turns import WaitTurns
 from ganger.history.times.moments import Moment
 
 _POSITION: Final = attrgetter("position")
@@ -29,11 +31,11 @@ class OwnEvent(NamedTuple):
     reasons: Hashable = None
 
 
-class JobTurns(NamedTuple):
-    """What can be a turn for a job, as far as the log shows it without a State."""
+class LoggedTriggers(NamedTuple):
+    """What can trigger an examination of a job, as far as the log shows it without a State."""
 
     events: Sequence[OwnEvent]
-    changes: WaitTurns
+    changes: RelevantChanges
 
     def events_in(self, after: int, last: int) -> Iterator[OwnEvent]:
         first, end = (bisect(self.events, each, key=_POSITION) for each in (after, last))
@@ -44,23 +46,23 @@ class JobTurns(NamedTuple):
 
 
 class CutterMemory(NamedTuple):
-    """What a `Cutter` knows. Its next logged turn is `turn`, or else lies after the position `searched`."""
+    """What a `Cutter` knows. Without a `trigger`, the next logged one lies after the position `searched`."""
 
     found: Examination | None = None
     position: int = 0
     reasons: frozenset[Hashable] = frozenset()
     searched: int = 0
-    turn: Moment | None = None
+    trigger: Moment | None = None
 
 
 class Cutter:
-    """Has the latest examination of a wait, as `found`, and finds the next turn."""
+    """Has the latest examination of a wait, as `found`, and finds the next trigger."""
 
-    def __init__(self, turns: JobTurns, memory: CutterMemory | None = None) -> None:
+    def __init__(self, triggers: LoggedTriggers, memory: CutterMemory | None = None) -> None:
         memory = memory or CutterMemory()
         self.found = memory.found
-        self._turns = turns
-        self._position, self._searched, self._turn = memory.position, memory.searched, memory.turn
+        self._triggers = triggers
+        self._position, self._searched, self._trigger = memory.position, memory.searched, memory.trigger
         self._reasons = set(memory.reasons)
         """The reasons of rejections that the cause explains."""
 
@@ -68,8 +70,8 @@ class Cutter:
     def exposure(self) -> Exposure:
         return Exposure() if self.found is None else self.found.exposure
 
-    def note(self, found: Examination | None, turn: int, position: int) -> None:
-        """Take an examination that covers the events from `turn` to `position`.
+    def note(self, found: Examination | None, trigger: int, position: int) -> None:
+        """Take an examination that covers the events from `trigger` to `position`.
 
         A cause that may pass by itself explains later rejections only if it is found a second time.
         """
@@ -77,35 +79,37 @@ class Cutter:
         if not is_confirmed:
             self._reasons.clear()
         if is_confirmed or (found is not None and found.needs_change):
-            self._reasons.update(each.reasons for each in self._turns.rejections_in(turn - 1, position))
+            self._reasons.update(each.reasons for each in self._triggers.rejections_in(trigger - 1, position))
         self.found, self._position = found, position
-        self._searched, self._turn = position, None
+        self._searched, self._trigger = position, None
 
     def memory(self, final: int) -> CutterMemory:
         """Return what holds however the log goes on after the position `final`."""
-        turn = self._turn if self._turn is not None and self._turn.position <= final else None
+        trigger = self._trigger if self._trigger is not None and self._trigger.position <= final else None
         searched = max(min(self._searched, final), self._position)
-        return CutterMemory(self.found, self._position, frozenset(self._reasons), searched, turn)
+        return CutterMemory(self.found, self._position, frozenset(self._reasons), searched, trigger)
 
-    def next_logged_turn(self, last: int) -> Moment | None:
-        """Return the first turn up to the position `last` that can be found without a State."""
-        if self._turn is None and self._searched < last:
-            self._turn = self._first_turn_in(self._searched, last)
-            self._searched = last if self._turn is None else self._turn.position - 1
-        return self._turn if self._turn is not None and self._turn.position <= last else None
+    def next_logged_trigger(self, last: int) -> Moment | None:
+        """Return the first trigger up to the position `last` that can be found without a State."""
+        if self._trigger is None and self._searched < last:
+            self._trigger = self._first_trigger_in(self._searched, last)
+            self._searched = last if self._trigger is None else self._trigger.position - 1
+        return self._trigger if self._trigger is not None and self._trigger.position <= last else None
 
-    def turn_of_stays(self, sweep: Sweep, after: int, until: int) -> Moment | None:
-        """Return the first turn that other jobs have caused between two positions. Raises DamagedEvent."""
+    def trigger_of_stays(self, sweep: Sweep, after: int, until: int) -> Moment | None:
+        """Return the first trigger that other jobs have caused between two positions. Raises DamagedEvent."""
         changes = sweep.changes_of_stays(after, until)
         near = (at for at, nodes in changes if self.exposure.includes_any(sweep.state_at(until), nodes))
         return next(near, None)
 
-    def _first_turn_in(self, after: int, last: int) -> Moment | None:
+    def _first_trigger_in(self, after: int, last: int) -> Moment | None:
         """Return the job's first event that is no known rejection, or an earlier change of the cluster."""
-        own = (each for each in self._turns.events_in(after, last) if each.reasons not in self._reasons)
-        turn = next((Moment(each.position, each.at) for each in own), None)
-        change = next(self._turns.changes.changes_between(after, turn.position if turn else last + 1), None)
-        return turn if change is None else Moment(change.position, change.at)
+        own = (each for each in self._triggers.events_in(after, last) if each.reasons not in self._reasons)
+        trigger = next((Moment(each.position, each.at) for each in own), None)
+        change = next(
+            self._triggers.changes.changes_between(after, trigger.position if trigger else last + 1), None
+        )
+        return trigger if change is None else Moment(change.position, change.at)
 
 
 def is_same_cause(one: Examination | None, other: Examination | None) -> bool:

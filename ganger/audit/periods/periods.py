@@ -13,13 +13,13 @@ from operator import attrgetter
 from typing import Final, NamedTuple
 
 from ganger.audit.periods.blockers import Blockers
-from ganger.audit.periods.cutter import JobTurns, OwnEvent
+from ganger.audit.periods.cutter import LoggedTriggers, OwnEvent
 from ganger.audit.periods.doubts import Doubt
 from ganger.audit.periods.examination import Examination, case_of_excerpt
+from ganger.audit.periods.job_needs import RelevantChanges, reasons_of
 from ganger.audit.periods.log_times import LogTimes
 from ganger.audit.periods.rest_of_tree import lasting_changes_of_tree, root_above
 from ganger.audit.periods.sweep import BURST_US, Sweep
-from ganger.audit.periods.turns import WaitTurns, reasons_of
 from ganger.audit.periods.victims import PreemptionReports, reported_victims, victims_of_attempts
 from ganger.audit.periods.waits import Wait, WaitPart, cut_waits
 from ganger.domain import events as ev
@@ -46,7 +46,7 @@ from ganger.why.doors.audit import MAX_FOLLOWED_EVENTS, rivals_in_kueue
 MAX_EXAMINED_WAITS: Final = 50
 """The waits of one story that are examined, the last ones."""
 
-_NO_TURNS: Final = (ev.Advised.__name__, ev.NodesHeld.__name__, ev.HoldPaused.__name__)
+_WITHOUT_EFFECT: Final = (ev.Advised.__name__, ev.NodesHeld.__name__, ev.HoldPaused.__name__)
 """The events of a job that change none of its causes."""
 
 _STATES: Final = {PeriodActivity.WAITING: LifeState.WAITING, PeriodActivity.RUNNING: LifeState.RUNNING}
@@ -61,7 +61,7 @@ class Period:
     An idle period has an `ending` if the job had ended then, but went on later.
     `rejections` are those of schedulers. `victims` has the subjects of whole jobs as its keys.
     `examined` has the moments of all examinations of a wait.
-    If it `is_sketch`, only what `finality.py` calls final is right.
+    If it `has_only_final_fields`, what `finality.py` does not call final may be wrong.
     """
 
     activity: PeriodActivity
@@ -76,7 +76,7 @@ class Period:
     opening: Examination | None = None
     ending: LifeState | None = None
     is_teardown: bool = False
-    is_sketch: bool = False
+    has_only_final_fields: bool = False
     examined: Sequence[Moment] = ()
 
     @property
@@ -158,7 +158,9 @@ class JobOutline:
         self.rejections = list(
             reader.read_containing(history.events, 0, excerpt.last_position, newest_first=False)
         )
-        self._turns = JobTurns(self._own_events(), WaitTurns(excerpt.ref.namespace, history.events, changes))
+        self._triggers = LoggedTriggers(
+            self._own_events(), RelevantChanges(excerpt.ref.namespace, history.events, changes)
+        )
         self._periods = list(self._uncut_periods())
         waiting = [at for at, each in enumerate(self._periods) if each.activity is PeriodActivity.WAITING]
         self.waits: dict[int, Wait] = {}
@@ -203,7 +205,11 @@ class JobOutline:
         """Return where another program may have reported that it preempted for the job."""
         if not self.excerpt.cluster.state.is_observe_only or self._is_snapshot:
             return []
-        return [self._positions_of_preempting(each, times) for each in job.periods if not each.is_sketch]
+        return [
+            self._positions_of_preempting(each, times)
+            for each in job.periods
+            if not each.has_only_final_fields
+        ]
 
     def _positions_of_preempting(self, period: Period, times: LogTimes) -> range:
         """A job preempts while it waits, unless it is stuck. The reports can be a little early or late."""
@@ -218,7 +224,7 @@ class JobOutline:
 
     def _own_events(self) -> list[OwnEvent]:
         reasons = {at: reasons_of(each) for each in self.rejections for at in each.events}
-        events = {each for each in self._history.events if each.type not in _NO_TURNS}
+        events = {each for each in self._history.events if each.type not in _WITHOUT_EFFECT}
         if (root := root_above(self.excerpt, self._history.events)) is not None:
             first = self._history.events[0].position
             events.update(
@@ -243,7 +249,7 @@ class JobOutline:
 
         A rejection does not count. If the log has no event at that time, a later one has told of it.
         """
-        events, since = self._turns.events, step.since
+        events, since = self._triggers.events, step.since
         first, end = (search(events, since, key=attrgetter("at")) for search in (bisect_left, bisect))
         if own := [each.position for each in events[first:end] if each.reasons is None]:
             return own[0] if step.ending is None else own[-1]
@@ -262,7 +268,7 @@ class JobOutline:
         ends_in_run = following is not None and following.activity is PeriodActivity.RUNNING
         first, last = max(period.position, self._start), excerpt.last_position
         end = last + 1 if following is None else following.position
-        rejected = [each.position for each in self._turns.rejections_in(first - 1, end - 1)]
+        rejected = [each.position for each in self._triggers.rejections_in(first - 1, end - 1)]
         if ends_in_run and until - period.since < MAX_PAUSE_US and not rejected:
             return None
         if self._is_snapshot:
@@ -280,7 +286,7 @@ class JobOutline:
             until=until,
             is_over=period.until is not None,
             ends_in_run=ends_in_run,
-            turns=self._turns,
+            triggers=self._triggers,
             case_in=self.case_in,
         )
 
@@ -306,7 +312,7 @@ class JobOutline:
                 part.blockers,
                 opening=part.examination,
                 is_teardown=wait.is_teardown,
-                is_sketch=part.is_sketch,
+                has_only_final_fields=part.has_only_final_fields,
                 examined=part.examined,
             )
             for part in parts
@@ -330,7 +336,7 @@ def _add_rivals_in_queues(jobs: Sequence[JobOutline], every: Sequence[JobPeriods
         (found.position, job, period)
         for job, periods in zip(jobs, every, strict=True)
         for period in periods.periods
-        if not period.is_sketch
+        if not period.has_only_final_fields
         and (found := period.examination) is not None
         and _lacks_quota(found.findings[0])
     ]

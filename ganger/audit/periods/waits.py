@@ -1,19 +1,19 @@
 """Cuts a wait where its cause or its outlook changes.
 
-`why` is asked at the beginning of a wait, and after each turn of `cutter.py`. No rejection need follow when
-a cause passes, so these are turns, too:
+`why` is asked at the beginning of a wait, and after each possible change of its cause. `cutter.py` lists
+these triggers. No rejection need follow when a cause passes, so these trigger an examination, too:
 
 - an event of a Pod that comes or goes, if it can reach the present cause (`exposure.py`);
 - the end of a usual delay, if the cause is one that passes with time.
 
-The turns of one burst share an examination: at its last rejection before a retry, or else at its end. A cause
-that does not outlast its burst gets no part, unless ganger has rejected the job for it. No examination
-passes over one of ganger's attempts that has other reasons, so each rejection has the cause of its part.
+The triggers of one burst share an examination: at its last rejection before a retry, or else at its end.
+A cause that does not outlast its burst gets no part, unless ganger has rejected the job for it.
+No examination passes over an attempt that has other reasons, so each rejection has the cause of its part.
 
-If a turn of another job has changed nothing, the next such turn is put off until `CALM_US` have passed, or
-until the job is rejected. After `MAX_EXAMINATIONS`, the examinations move apart, so that their number grows
-only with the logarithm of the wait's length.
-The same holds after `MAX_FOLLOWED_EVENTS`, from where other jobs are not followed.
+If a trigger of another job has changed nothing, the next such trigger is put off until `CALM_US` have passed,
+or until the job is rejected. After `MAX_EXAMINATIONS`, the examinations move apart, so that their number
+grows only with the logarithm of the wait's length. The same holds after `MAX_FOLLOWED_EVENTS`, from where
+other jobs are not followed.
 """
 
 from collections import deque
@@ -25,7 +25,7 @@ from typing import Final, NamedTuple
 
 from ganger.audit.periods.blockers import Blockers, BlockerSearch
 from ganger.audit.periods.bookmarks import Bookmark, Bookmarks, with_cause_only
-from ganger.audit.periods.cutter import Cutter, JobTurns, OwnEvent, is_same_cause
+from ganger.audit.periods.cutter import Cutter, LoggedTriggers, OwnEvent, is_same_cause
 from ganger.audit.periods.doubts import Doubt
 from ganger.audit.periods.examination import Examination, RecordedLists, examine
 from ganger.audit.periods.exposure import Reach
@@ -45,7 +45,7 @@ from ganger.why.doors.audit import MAX_FOLLOWED_EVENTS
 MAX_EXAMINATIONS: Final = 40
 
 CALM_US: Final = 15 * SECOND
-"""In a busy cluster, other jobs cause a turn in each second, for each job that waits."""
+"""In a busy cluster, other jobs may change the cause of each waiting job in each second."""
 
 _LATE_PAUSE_SHARE: Final = 4
 """Beyond that number, an examination holds for this fraction of the wait so far."""
@@ -66,7 +66,7 @@ class Wait(NamedTuple):
     until: int
     is_over: bool
     ends_in_run: bool
-    turns: JobTurns
+    triggers: LoggedTriggers
     case_in: Callable[[State, int], Case | None]
     bookmarks: Bookmarks | None = None
     needs_blockers: bool = True
@@ -84,15 +84,15 @@ class WaitPart:
     doubt: Doubt | None = None
     blockers: Blockers = field(default_factory=Blockers)
     recount: Examination | None = None
-    is_sketch: bool = False
+    has_only_final_fields: bool = False
     examined: list[Moment] = field(default_factory=list)
 
 
 class _Appointment(NamedTuple):
-    """The job is examined at `position`, because of a `turn`. Without `now`, at the time of that position."""
+    """The job is examined at `position`, because of a `trigger`. Without `now`, at that position's time."""
 
     position: int
-    turn: Moment
+    trigger: Moment
     now: int | None = None
     is_foreign: bool = False
 
@@ -124,10 +124,10 @@ def cut_waits(
     return [each.parts for each in followers]
 
 
-def find_final_turns(
+def find_final_triggers(
     sweep: Sweep, waits: Iterable[Wait], final: Moment, give_way: Callable[[], None]
 ) -> list[bool]:
-    """Return whether each wait has a turn between its last bookmark and `final`, and move that bookmark.
+    """Return whether each wait has a trigger between its last bookmark and `final`, and move that bookmark.
 
     No job is examined, and the sweep does not pass `final`.
     """
@@ -136,7 +136,7 @@ def find_final_turns(
     for wait in waits:
         followers.append(_Follower(wait, sweep, lists))
         give_way()
-    joining = (each for each in followers if each.joins_at is not None and not each.has_final_turn)
+    joining = (each for each in followers if each.joins_at is not None and not each.has_final_trigger)
     ahead = deque(sorted((each for each in joining if each.due < final.position), key=attrgetter("due")))
     listeners: list[_Follower] = []
     while ahead or (listeners and sweep.position != final.position):
@@ -148,7 +148,7 @@ def find_final_turns(
         else:
             listeners.append(ahead.popleft())
             listeners[-1].visit()
-    return [each.has_final_turn for each in followers]
+    return [each.has_final_trigger for each in followers]
 
 
 def _fold_burst(sweep: Sweep, until: int, listeners: Sequence[_Follower]) -> None:
@@ -183,15 +183,15 @@ class _Follower:
         self._state: State | None = None
         """The State of the sweep, while the follower listens."""
         self._looked_at = 0
-        self._cutter = Cutter(wait.turns)
+        self._cutter = Cutter(wait.triggers)
         self._search: BlockerSearch | None = None
         self._examined = Moment(wait.first.position - 1, wait.first.now)
-        self._last_event_turn = wait.first.now
+        self._last_event_trigger = wait.first.now
         self._count = 0
         self._calm_until = 0
         self._end_of_attempt = 0
         self._hit: Moment | None = None
-        self._has_foreign_turn = False
+        self._has_foreign_trigger = False
         self._bookmarks = wait.bookmarks
         """None from the first examination on that is not final."""
         self._next: _Appointment | None = None
@@ -205,8 +205,8 @@ class _Follower:
         return 0 if self._bookmarks is None else self._bookmarks.final.position
 
     @property
-    def has_final_turn(self) -> bool:
-        return self._bookmarks is None or bool(self._next and self._bookmarks.is_final(self._next.turn))
+    def has_final_trigger(self) -> bool:
+        return self._bookmarks is None or bool(self._next and self._bookmarks.is_final(self._next.trigger))
 
     @property
     def due(self) -> int:
@@ -228,7 +228,7 @@ class _Follower:
 
     def _end_of_attempt_after(self, position: int) -> int:
         """Return where ganger's next rejection of the job ends; without one, a position after the wait."""
-        rejection = next(self._wait.turns.rejections_in(position, self._wait.last), None)
+        rejection = next(self._wait.triggers.rejections_in(position, self._wait.last), None)
         if rejection is None or self._sweep.cluster.state.is_observe_only:
             return max(position, self._wait.last) + 1
         return end_of_decision(self._log, rejection.position)
@@ -241,41 +241,41 @@ class _Follower:
             self._hit = Moment(event.position, event.at)
 
     def look_at_burst(self) -> None:
-        """Bring the next examination forward if another job has caused a turn."""
+        """Bring the next examination forward if another job has caused a trigger."""
         state = self._state
-        if state is None or self._has_foreign_turn:
+        if state is None or self._has_foreign_trigger:
             return
-        stay = self._cutter.turn_of_stays(self._sweep, self._looked_at, state.position)
+        stay = self._cutter.trigger_of_stays(self._sweep, self._looked_at, state.position)
         self._looked_at = state.position
         foreign = min(filter(None, (self._hit, stay)), default=None)
         if self._bookmarks is not None and state.position <= self.final_position:
             looked_at = None if foreign else state.position
             self._bookmarks.put(self._bookmarks.marks[-1]._replace(looked_at=looked_at, foreign=foreign))
         if foreign is not None:
-            self._take_foreign_turn(foreign)
+            self._take_foreign_trigger(foreign)
 
-    def _take_foreign_turn(self, foreign: Moment) -> None:
-        self._has_foreign_turn = True
-        turn = self._after_calm(foreign)
-        if turn is None or (self._next is not None and self._next.turn.now <= turn.now):
+    def _take_foreign_trigger(self, foreign: Moment) -> None:
+        self._has_foreign_trigger = True
+        trigger = self._after_calm(foreign)
+        if trigger is None or (self._next is not None and self._next.trigger.now <= trigger.now):
             return
-        if found := self._appointment_for(turn):
+        if found := self._appointment_for(trigger):
             # The sweep cannot go back. Where it has stopped depends on the other waits, so take the furthest.
             end_of_burst = self._sweep.times.position_at(foreign.now + BURST_US)
-            reachable = min(end_of_burst, self.due, self._end_of_attempt_after(found.turn.position - 1))
+            reachable = min(end_of_burst, self.due, self._end_of_attempt_after(found.trigger.position - 1))
             self._next = found._replace(position=max(found.position, reachable), is_foreign=True)
 
     def _after_calm(self, foreign: Moment) -> Moment | None:
-        """Return when the turn of another job counts; None if the wait ends before."""
+        """Return when the trigger of another job counts; None if the wait ends before."""
         if foreign.now >= self._calm_until:
             return foreign
-        rejection = next(self._wait.turns.rejections_in(foreign.position, self._wait.last), None)
+        rejection = next(self._wait.triggers.rejections_in(foreign.position, self._wait.last), None)
         if rejection is not None and rejection.at <= self._calm_until + BURST_US:
             return Moment(rejection.position, rejection.at)
         return self._put_off(foreign, self._calm_until)
 
     def stop_listening(self) -> None:
-        """Go on with the logged turns alone, since the events of other jobs are too many or damaged."""
+        """Go on with the logged triggers alone, since the events of other jobs are too many or damaged."""
         if self._state is not None:
             self._end_search(self._state.at)
         self._state = None
@@ -292,9 +292,11 @@ class _Follower:
             self._keep(appointment)
 
     def _go_on_from(self, mark: Bookmark) -> None:
-        self.parts = [WaitPart(first, found, doubt, is_sketch=True) for first, found, doubt in mark.parts]
-        self._cutter = Cutter(self._wait.turns, mark.cutter)
-        self._examined, self._last_event_turn = mark.examined, mark.last_event_turn
+        self.parts = [
+            WaitPart(first, found, doubt, has_only_final_fields=True) for first, found, doubt in mark.parts
+        ]
+        self._cutter = Cutter(self._wait.triggers, mark.cutter)
+        self._examined, self._last_event_trigger = mark.examined, mark.last_event_trigger
         self._count, self._calm_until = mark.examinations, mark.calm_until
         if mark.is_done:
             return
@@ -302,7 +304,7 @@ class _Follower:
         assert self._bookmarks is not None
         self._bookmarks.put(mark._replace(cutter=self._cutter.memory(self.final_position)))
         if mark.foreign is not None:
-            self._take_foreign_turn(mark.foreign)
+            self._take_foreign_trigger(mark.foreign)
         if mark.looked_at is not None and mark.looked_at < self.due:
             self.joins_at = mark.looked_at
 
@@ -322,28 +324,30 @@ class _Follower:
         state, case, examination = self._examine(appointment)
         found = examination if examination is not None and examination.explains_wait else None
         if appointment.is_foreign and is_same_cause(self.parts[-1].examination, found):
-            self._calm_until = appointment.turn.now + CALM_US
-        self._note(self._holds_from(appointment.turn, examination), found)
-        self._cutter.note(found, appointment.turn.position, appointment.position)
+            self._calm_until = appointment.trigger.now + CALM_US
+        self._note(self._holds_from(appointment.trigger, examination), found)
+        self._cutter.note(found, appointment.trigger.position, appointment.position)
         self._state = None
         if state is not None and case is not None and found is not None:
             self._listen(state, case, found, appointment)
-        now = appointment.now or max(appointment.turn.now, 0 if state is None else state.at)
+        now = appointment.now or max(appointment.trigger.now, 0 if state is None else state.at)
         self._examined = Moment(appointment.position, now)
         self.parts[-1].examined.append(self._examined)
         if appointment.now is None:
-            self._last_event_turn = now
+            self._last_event_trigger = now
         self._count += 1
-        self._hit, self._has_foreign_turn = None, False
+        self._hit, self._has_foreign_trigger = None, False
         self._plan()
-        if self._bookmarks is not None and self._bookmarks.is_final(appointment.turn):
+        if self._bookmarks is not None and self._bookmarks.is_final(appointment.trigger):
             self._bookmarks.put(self._bookmark())
         else:
             self._bookmarks = None
 
     def _plan(self) -> None:
-        turn = self._next_logged_turn()
-        self._next = self._delay_before(turn, self._cutter.found) or (turn and self._appointment_for(turn))
+        trigger = self._next_logged_trigger()
+        self._next = self._delay_before(trigger, self._cutter.found)
+        if self._next is None and trigger is not None:
+            self._next = self._appointment_for(trigger)
 
     def _bookmark(self) -> Bookmark:
         memory = self._cutter.memory(self.final_position)
@@ -351,7 +355,7 @@ class _Follower:
             parts=tuple((each.first, with_cause_only(each.examination), each.doubt) for each in self.parts),
             cutter=memory._replace(found=with_cause_only(memory.found)),
             examined=self._examined,
-            last_event_turn=self._last_event_turn,
+            last_event_trigger=self._last_event_trigger,
             examinations=self._count,
             calm_until=self._calm_until,
             looked_at=self._looked_at if self.listens else None,
@@ -361,32 +365,32 @@ class _Follower:
         with left_out_if_unreadable():
             state = self._sweep.state_at(at.position)
             case = self._wait.case_in(state, at.now or state.at)
-            found = None if case is None else self._examine_once(case, at.turn)
+            found = None if case is None else self._examine_once(case, at.trigger)
             return state, case, found
         return None, None, None
 
-    def _examine_once(self, case: Case, turn: Moment) -> Examination:
+    def _examine_once(self, case: Case, trigger: Moment) -> Examination:
         bookmarks, moment = self._wait.bookmarks, Moment(case.state.position, case.now)
         if bookmarks is None:
             return examine(case)
         found = bookmarks.ahead.get(moment) or examine(case)
-        if not bookmarks.is_final(turn):
+        if not bookmarks.is_final(trigger):
             bookmarks.ahead[moment] = found
         return found
 
-    def _holds_from(self, turn: Moment, examination: Examination | None) -> Moment:
-        """Return the moment from which an examination counts, which is usually its turn.
+    def _holds_from(self, trigger: Moment, examination: Examination | None) -> Moment:
+        """Return the moment from which an examination counts, which is usually its trigger.
 
-        But a job can start at the end of the turn's burst, and be stopped at once. Until then, it has waited.
+        But a job can start at the end of that burst, and be stopped at once. Until then, it has waited.
         """
         if examination is None or examination.outlook is not None:
-            return turn  # the job has not started
-        if not self.parts or examination.at <= turn.now:
-            return turn
+            return trigger  # the job has not started
+        if not self.parts or examination.at <= trigger.now:
+            return trigger
         return Moment(self._sweep.times.position_at(examination.at - 1) + 1, examination.at)
 
-    def _note(self, turn: Moment, found: Examination | None) -> None:
-        """Begin a part at `turn` if the cause is new."""
+    def _note(self, trigger: Moment, found: Examination | None) -> None:
+        """Begin a part at `trigger` if the cause is new."""
         parts = self.parts
         if parts and is_same_cause(parts[-1].examination, found):
             if found is not None and found.code == Code.SCHEDULING_MINIMUM and not self._wait.is_over:
@@ -397,28 +401,28 @@ class _Follower:
         fits_now = found is not None and found.code == Code.SCHEDULING_FITS_NOW
         if parts and fits_now and not self._sweep.cluster.state.is_observe_only:
             return  # ganger's backoff of a few seconds belongs to the cause of the rejection
-        if parts and self._can_replace_cause(turn):
-            turn, self._search = parts.pop().first, None
+        if parts and self._can_replace_cause(trigger):
+            trigger, self._search = parts.pop().first, None
             if parts and is_same_cause(parts[-1].examination, found):
                 return
         elif parts:
-            self._end_search(turn.now)
+            self._end_search(trigger.now)
         bookmarks = self._wait.bookmarks
-        is_ahead = bookmarks is not None and not bookmarks.is_final(turn)
-        parts.append(WaitPart(turn, found, is_sketch=is_ahead and bool(parts)))
+        is_ahead = bookmarks is not None and not bookmarks.is_final(trigger)
+        parts.append(WaitPart(trigger, found, has_only_final_fields=is_ahead and bool(parts)))
 
-    def _can_replace_cause(self, turn: Moment) -> bool:
-        """Whether a turn is in the burst that began the last cause, before ganger rejected the job for it.
+    def _can_replace_cause(self, trigger: Moment) -> bool:
+        """Whether a trigger is in the burst that began the last cause, before ganger rejected the job for it.
 
         An attempt cannot have failed for a cause that came later. A recorded verdict can, since a recorder
         may see it before the change that led to it.
         """
         part = self.parts[-1]
-        if turn.now - part.first.now > BURST_US:
+        if trigger.now - part.first.now > BURST_US:
             return False
         if self._sweep.cluster.state.is_observe_only or part.examination is None:
             return True
-        return not any(self._wait.turns.rejections_in(part.first.position - 1, turn.position - 1))
+        return not any(self._wait.triggers.rejections_in(part.first.position - 1, trigger.position - 1))
 
     def _end_search(self, until: int) -> None:
         if self._search is not None:
@@ -428,75 +432,75 @@ class _Follower:
 
     def _listen(self, state: State, case: Case, found: Examination, appointment: _Appointment) -> None:
         if found.exposure.reach is Reach.NONE:
-            self._end_search(appointment.turn.now)
+            self._end_search(appointment.trigger.now)
             return
         if appointment.position >= self._listens_until:
             self.stop_listening()
             return
-        since = max(appointment.turn.now, self.parts[-1].first.now)
-        if self._wait.needs_blockers and not self.parts[-1].is_sketch:
+        since = max(appointment.trigger.now, self.parts[-1].first.now)
+        if self._wait.needs_blockers and not self.parts[-1].has_only_final_fields:
             self._search = self._search or BlockerSearch()
             with left_out_if_unreadable():
                 self._search.go_on_with(state, case, found, since)
         self._state, self._looked_at = state, state.position
 
-    def _next_logged_turn(self) -> Moment | None:
-        """Return the cutter's next turn, or an earlier moment from which other jobs may have gone unseen."""
-        turn = self._cutter.next_logged_turn(self._wait.last)
+    def _next_logged_trigger(self) -> Moment | None:
+        """Return the cutter's next trigger, or an earlier moment from which other jobs were not seen."""
+        trigger = self._cutter.next_logged_trigger(self._wait.last)
         if self._cutter.exposure.reach is Reach.NONE or self._wait.last < self._listens_until:
-            return turn
+            return trigger
         position = self._listens_until
         if self._examined.position >= position:
             if not self._wait.is_over and self._end_of_pause() > self._wait.until:
-                return turn
+                return trigger
             position = max(self._sweep.times.position_at(self._end_of_pause()), self._examined.position) + 1
         if position > self._wait.last:
-            return turn
+            return trigger
         unseen = Moment(position, self._time_of(position))
-        return min(turn or unseen, unseen)
+        return min(trigger or unseen, unseen)
 
     def _time_of(self, position: int) -> int:
         return next((each.at for each in self._log.search_positions([position])), self._examined.now)
 
-    def _delay_before(self, turn: Moment | None, found: Examination | None) -> _Appointment | None:
-        """Return the examination at the end of the next delay, if that comes before `turn`."""
+    def _delay_before(self, trigger: Moment | None, found: Examination | None) -> _Appointment | None:
+        """Return the examination at the end of the next delay, if that comes before `trigger`."""
         if found is None or not found.may_pass or self._count >= MAX_EXAMINATIONS:
             return None
-        ends = (self._last_event_turn + delay for delay in _DELAYS_US)
+        ends = (self._last_event_trigger + delay for delay in _DELAYS_US)
         end = next((each for each in ends if each > self._examined.now), None)
-        if end is None or end + BURST_US >= (self._wait.until if turn is None else turn.now):
+        if end is None or end + BURST_US >= (self._wait.until if trigger is None else trigger.now):
             return None
         position = min(max(self._sweep.times.position_at(end), self._examined.position), self._wait.last)
         return _Appointment(position, Moment(position, end), end)
 
-    def _appointment_for(self, turn: Moment) -> _Appointment | None:
-        """Return when to examine the job after a turn; None if the turn only ends the wait."""
-        wait, turn = self._wait, self._with_its_rejection(turn)
-        if self._count >= MAX_EXAMINATIONS and (paused := self._end_of_pause()) > turn.now + BURST_US:
-            self.parts[-1].doubt = Doubt.MANY_TURNS
-            if (later := self._put_off(turn, paused)) is None:
+    def _appointment_for(self, trigger: Moment) -> _Appointment | None:
+        """Return when to examine the job after a trigger; None if the trigger only ends the wait."""
+        wait, trigger = self._wait, self._with_its_rejection(trigger)
+        if self._count >= MAX_EXAMINATIONS and (paused := self._end_of_pause()) > trigger.now + BURST_US:
+            self.parts[-1].doubt = Doubt.MANY_CHANGES
+            if (later := self._put_off(trigger, paused)) is None:
                 return None
-            turn = later
-        settled = turn.now + BURST_US
-        end = min(max(self._sweep.times.position_at(settled), turn.position), wait.last)
+            trigger = later
+        settled = trigger.now + BURST_US
+        end = min(max(self._sweep.times.position_at(settled), trigger.position), wait.last)
         rejections = [
-            each for each in wait.turns.rejections_in(turn.position - 1, end) if each.at >= turn.now
+            each for each in wait.triggers.rejections_in(trigger.position - 1, end) if each.at >= trigger.now
         ]
         if rejections:
             end = end_of_decision(self._log, self._last_of_round(rejections).position)
-        elif self._is_repair(turn):
+        elif self._is_repair(trigger):
             return None
         if self._sweep.cluster.state.is_observe_only and end != wait.last:
-            end = min(max(end, self._lists.end_at(self._time_of(turn.position))), wait.last)
-        return _Appointment(end, turn)
+            end = min(max(end, self._lists.end_at(self._time_of(trigger.position))), wait.last)
+        return _Appointment(end, trigger)
 
-    def _with_its_rejection(self, turn: Moment) -> Moment:
-        """Move a turn to the job's own rejection if it is a part of that decision, as a nomination is."""
-        earlier = self._wait.turns.rejections_in(self._examined.position, turn.position - 1)
-        at_once = [each.position for each in earlier if each.at == turn.now]
-        if at_once and start_of_decision(self._log, turn.position) == at_once[-1]:
-            return Moment(at_once[-1], turn.now)
-        return turn
+    def _with_its_rejection(self, trigger: Moment) -> Moment:
+        """Move a trigger to the job's own rejection if it is a part of that decision, as a nomination is."""
+        earlier = self._wait.triggers.rejections_in(self._examined.position, trigger.position - 1)
+        at_once = [each.position for each in earlier if each.at == trigger.now]
+        if at_once and start_of_decision(self._log, trigger.position) == at_once[-1]:
+            return Moment(at_once[-1], trigger.now)
+        return trigger
 
     def _last_of_round(self, rejections: Sequence[OwnEvent]) -> OwnEvent:
         """Return the last of a burst's rejections that share the examination of the first.
@@ -510,17 +514,17 @@ class _Follower:
             return list(shared)[-1]
         return list(takewhile(lambda each: each.reasons == first.reasons, shared))[-1]
 
-    def _put_off(self, turn: Moment, time: int) -> Moment | None:
-        """Return a turn as if it came at a later time; None if the wait is no longer than that."""
+    def _put_off(self, trigger: Moment, time: int) -> Moment | None:
+        """Return a trigger as if it came at a later time; None if the wait is no longer than that."""
         if time + BURST_US >= self._wait.until:
             return None
-        return Moment(min(max(self._sweep.times.position_at(time), turn.position), self._wait.last), time)
+        return Moment(min(max(self._sweep.times.position_at(time), trigger.position), self._wait.last), time)
 
     def _end_of_pause(self) -> int:
         return self._examined.now + (self._examined.now - self._wait.first.now) // _LATE_PAUSE_SHARE
 
-    def _is_repair(self, turn: Moment) -> bool:
-        """Whether a turn without a rejection comes so late in the wait that it leads to no further cause.
+    def _is_repair(self, trigger: Moment) -> bool:
+        """Whether a trigger without a rejection comes so late in the wait that it leads to no further cause.
 
         In the burst that began a cause, an examination can replace that cause. Only a rejection may do
         that in the seconds that Pods take to start.
@@ -528,5 +532,5 @@ class _Follower:
         wait = self._wait
         if not (self.parts and wait.is_over):
             return False
-        is_starting = wait.ends_in_run and self._can_replace_cause(turn)
-        return wait.until - turn.now <= (MAX_PAUSE_US if is_starting else BURST_US)
+        is_starting = wait.ends_in_run and self._can_replace_cause(trigger)
+        return wait.until - trigger.now <= (MAX_PAUSE_US if is_starting else BURST_US)

@@ -11,7 +11,7 @@ from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.interpreting.workloads.lives.activity import PeriodActivity
 
 _NOTES: Final = {
-    Doubt.MANY_TURNS: "So much changed during a wait that ganger examined it only from time to time.",
+    Doubt.MANY_CHANGES: "So much changed during a wait that ganger examined it only from time to time.",
     Doubt.MANY_WAITS: f"Only the last {MAX_EXAMINED_WAITS} waits were examined. Set `until` to see others.",
     Doubt.UNFOLLOWED: "The events of other jobs during a wait were too many to follow, or damaged.",
     Doubt.NOT_LOGGED: "The log covers only a part of a wait, and its cause is that of this part.",

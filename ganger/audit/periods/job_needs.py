@@ -1,4 +1,4 @@
-"""What the turns of a wait (`cutter.py`) rest on, as far as they need no State.
+"""Which changes of a cluster can change why a job waits, and which of its rejections say the same.
 
 The job's shape says which changes of the cluster concern it (`JobNeeds`). The shape changes when a Pod is
 unlike the earlier Pods, or a spec is edited.
@@ -67,8 +67,8 @@ def _may_select(shape: PodShape, labels: Mapping[str, str]) -> bool:
     return shape.required is None or any(may_meet(term.labels) for term in shape.required)
 
 
-class WaitTurns:
-    """Finds the turns of a job's waits. `events` are those of the job, its groups and its Pods."""
+class RelevantChanges:
+    """The changes of the cluster that concern a job. `events` are those of the job, its groups and Pods."""
 
     def __init__(self, namespace: str, events: Iterable[StoredEvent], changes: ChangeRanges) -> None:
         self._namespace = namespace
