@@ -1,8 +1,8 @@
 """Windows: logs that begin after a position of a longer log.
 
 A window has the State at that position, and the older events that explanations of its objects need: their
-manifests, their bindings, and the attempts that last placed or refused them. In an observed cluster, these
-are the last verdicts of its scheduler and ganger's last advice.
+manifests, the steps of their Pods, and the attempts that last placed or refused them. In an observed
+cluster, these are the last verdicts of its scheduler and ganger's last advice.
 """
 
 from collections.abc import Hashable, Iterable, Iterator, Sequence
@@ -41,6 +41,7 @@ from ganger.domain.objects import Group, Pod
 from ganger.domain.state.snapshots.codec import encode_state, format_of
 from ganger.domain.state.state import State
 from ganger.explaining.explain import last_attempt_position
+from ganger.history.followed_steps import step_positions_of_pods
 from ganger.history.history import BOUND_EVENT_TYPES, NODE_ASSIGNMENT_TYPES, decode_attempt, newest_event_of
 from ganger.history.logged_gaps import read_gaps_split_by_kind
 from ganger.store.beginnings import LogStart, LogStartWithEvents, StateLine
@@ -121,8 +122,10 @@ def older_event_positions_needed(log: EventLog, state: State) -> list[int]:
     for objects in state.read_objects.values():
         for each in objects.values():
             positions.update((each.arrival, each.revision))
+    positions.update(step_positions_of_pods(log, state))
     positions.discard(0)
     if decided:
+        positions.update(_batches_of_node_assignments(log, sorted(positions)))
         positions.update(_binding_event_positions(log, state), _last_attempt_positions(log, state))
         positions.update(_same_as_attempt_positions(log, sorted(positions)))
     return sorted(positions)
@@ -173,6 +176,12 @@ def _intact_events_at(log: EventLog, positions: Sequence[int]) -> Iterator[Store
     for first in range(0, len(positions), PAGE):
         page = log.scan_positions(positions[first : first + PAGE])
         yield from (each for each in page if isinstance(each, StoredEvent))
+
+
+def _batches_of_node_assignments(log: EventLog, positions: Sequence[int]) -> Iterator[int]:
+    for event in _intact_events_at(log, positions):
+        if event.type in NODE_ASSIGNMENT_TYPES:
+            yield decode_line(event.line).batch
 
 
 def _same_as_attempt_positions(log: EventLog, positions: Sequence[int]) -> Iterator[int]:

@@ -19,8 +19,9 @@ from ganger.history.followed_pods import (
 from ganger.history.lives import ObjectLife, log_subject_of_job
 from ganger.history.read_object_changes import DeclaredKinds
 from ganger.history.recent_versions import is_dump
+from ganger.interpreting.findings.stops import Stop
 from ganger.interpreting.workloads.lives.logged_job import LoggedJob
-from ganger.interpreting.workloads.lives.runs import are_first_pods
+from ganger.interpreting.workloads.lives.runs import JobLife, are_first_pods
 
 _SEEN_LATE_US: Final = 5 * SECOND
 """An object that is so much older than its first event was created while the log did not follow it."""
@@ -59,6 +60,14 @@ class FollowedJob:
         subject = log_subject_of_job(ref)
         return LoggedJob(subject, events, cluster.state.observed, DeclaredKinds(cluster).reader_at)
 
+    def life(self, stops: Sequence[Stop] = ()) -> JobLife:
+        life = self.job.life(self.pods, stops)
+        return life._replace(known_since=self.known_since or 0) if self._spans_cut else life
+
+    @property
+    def _spans_cut(self) -> bool:
+        return self._history.events[0].position <= self._excerpt.cluster.log.position_before_start()
+
     @property
     def known_since(self) -> int | None:
         """Return since when the log has all events of the job; None if its Pods show the time before."""
@@ -70,7 +79,8 @@ class FollowedJob:
             return None
         older = [pod for pod in self.pods if pod.created <= seen]
         was_stopped = any(sign.at <= seen for pod in older for sign in pod.signs)
-        if was_stopped or is_dump(cluster, cluster.state):
+        has_lost_end = self._spans_cut and any(pod.ended == seen and pod.left is None for pod in older)
+        if was_stopped or has_lost_end or is_dump(cluster, cluster.state):
             return seen
         wanted = max((each.wanted or each.needs for each in self.job.account.demands[:1]), default=0)
         return None if are_first_pods(older, created, wanted or 1) else seen

@@ -148,11 +148,7 @@ def _complete_from_cut(followed: FollowedPods, cluster: ClusterView, carried: Se
         return
     state = cluster.state_at(cluster.log.position_before_start())
     troubles = state.read_objects.get(POD_STATUS.name, {})
-    times = {event.position: event.at for event in carried}
     for pod in filter(None, map(state.pods.get, keys)):
-        known = followed.follower.by_uid.get(pod.uid)
-        if known is not None and pod.manifest > pod.arrival and known.phase_seen == times.get(pod.manifest):
-            known.started = None  # its last manifest shows that it ran, but not since when
         life = followed.follower.add_stored_pod(pod, state.at)
         followed.stages.setdefault(pod.manifest, (life, life.stage))
         if pod.key in troubles:

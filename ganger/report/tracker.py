@@ -18,6 +18,7 @@ from ganger.domain.objects import Group, Pod
 from ganger.domain.reducer import fold
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import parse_time_or, read_metadata
+from ganger.history.followed_pods import read_events_of
 from ganger.history.gaps import has_lost_pods
 from ganger.interpreting.gpus.fractions import parse_gpu_fraction, scheduler_allows_fractions
 from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
@@ -38,7 +39,7 @@ from ganger.report.tracked_pods import TrackedPods
 from ganger.report.tracked_signs import TrackedSigns, may_bring_signs
 from ganger.worker.cluster_view import ClusterView
 
-FORMAT: Final = 19
+FORMAT: Final = 20
 """The version of the rows and of the result of `serialize_checkpoint`.
 
 Raise it when the same log gives others.
@@ -202,6 +203,9 @@ class JobTracker:
                 self._parts.add_job_object(kind, objects[key])
         for group in groups:
             self._parts.add_group(group, manifests[group.manifest])
+        if state.position == cluster.log.position_before_start():  # a prune keeps the steps of these Pods
+            for event in read_events_of(cluster.log, (pod.subject for pod in pods), state.position):
+                self.follower.apply(event)
         for pod, maker in OwnerLookup(cluster.manifests_at, {}).pair_with_owners(pods):
             assert isinstance(pod, Pod)
             annotations = manifests.get(pod.manifest, {}).get("metadata", {}).get("annotations")

@@ -10,3 +10,4 @@ class Doubt(enum.Enum):
     MANY_WAITS = enum.auto()
     UNFOLLOWED = enum.auto()
     NOT_LOGGED = enum.auto()
+    PRUNED = enum.auto()

@@ -92,14 +92,15 @@ class JobPeriods(NamedTuple):
     periods: Sequence[Period]
     now: int
     end: Moment | None = None
+    known_since: int = 0
+    """Totals count from this time on."""
 
     def length(self, period: Period) -> int:
         return max((self.now if period.until is None else period.until) - period.since, 0)
 
     def length_of(self, activity: PeriodActivity) -> int:
-        return sum(
-            self.length(each) for each in self.periods if each.activity is activity and not each.is_teardown
-        )
+        counted = (each for each in self.periods if each.activity is activity and not each.is_teardown)
+        return sum(max(self.length(each) - max(self.known_since - each.since, 0), 0) for each in counted)
 
     @property
     def teardown(self) -> int:
@@ -189,7 +190,9 @@ class JobOutline:
             periods += self._cut(period, parts[index]) if index in parts else [period]
         end = None if self._end is None else Moment(self._end.position, self._end.since)
         state = (self._end and self._end.ending) or self._life.state
-        job = JobPeriods(state, periods, self.excerpt.end_time, end)
+        job = JobPeriods(state, periods, self.excerpt.end_time, end, self._life.known_since)
+        for period in (each for each in periods if each.since < job.known_since):
+            period.doubt = Doubt.PRUNED
         if periods:
             for rejection in self.rejections:
                 job.period_at(rejection.position, rejection.at).rejections.append(rejection)

@@ -97,15 +97,14 @@ class PastJob:
         return self._followed[life]
 
     def job_life(self, life: ObjectLife) -> JobLife:
-        followed = self.followed(life)
-        return followed.job.life(followed.pods, self.stops_of(life).stops)
+        return self.followed(life).life(self.stops_of(life).stops)
 
     def life_as_seen(self, life: ObjectLife) -> JobLife:
         """Return a life of which only the standings count. Only those of a service depend on its stops."""
         followed = self.followed(life)
         if any(each.is_service for each in followed.job.account.demands):
             return self.job_life(life)
-        return followed.job.life(followed.pods)
+        return followed.life()
 
     def periods_of(self, life: ObjectLife) -> JobPeriods:
         if life not in self._periods:

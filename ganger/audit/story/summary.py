@@ -1,7 +1,6 @@
 """The sentences of a story on how long the job waited and ran. A wait lasts until its Pods run."""
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 from typing import Final, NamedTuple
 
 from msgspec import structs
@@ -29,7 +28,7 @@ def summarize_life(job: JobPeriods, life: JobLife, *, known_since: int | None = 
     if not job.periods:
         return
     begin = known_since or job.periods[0].since
-    known = job._replace(periods=[replace(each, since=max(each.since, begin)) for each in job.periods])
+    known = job._replace(known_since=begin)
     waited = known.length_of(PeriodActivity.WAITING)
     ran = known.length_of(PeriodActivity.RUNNING)
     if known_since is not None and waited + ran < SECOND:

@@ -158,14 +158,19 @@ class PodFollower:
             life.index = labels.get(COMPLETION_INDEX, "")
             life.revision = labels.get(TEMPLATE_HASH) or labels.get(REVISION_HASH, "")
             self.adopt(life, exists=True)
+        elif life.start_position == pod.manifest > pod.arrival:
+            life.started = None  # its last manifest shows that it ran, but not since when
+        if pod.terminal and life.ended is None:
+            life.phase = ""  # no event has shown its end, so `left` stays unknown
         _set_gates(life, pod.spec.gates, life.created)
         if (said := pod.disruption) is not None and said.status == "True":
             life.disrupted = said.since
             life.preempted = said.since if said.reason in PREEMPTION_REASONS else None
         times = _NO_TIMES
+        is_starting = life.bound is not None and pod.phase == "Pending"
         if pod.node is not None and pod.assumed is not None:
             _give_room(life, pod.node, pod.assumed, LifeStage.ASSUMED)
-        elif pod.node is not None and life.started is None:
+        elif pod.node is not None and life.started is None and not is_starting:
             scheduled = life.bound or (pod.condition.since if pod.condition else None)
             times = ev.PodTimes(scheduled=scheduled)
             life.bound = life.assigned = None
@@ -294,7 +299,7 @@ class PodFollower:
             started = start_time or 0
         if has_run and life.ended is None and (life.phase == "Succeeded" or not life.cannot_start):
             life.started = max(started, life.bound or 0)
-            life.phase_seen = seen.at
+            life.phase_seen, life.start_position = seen.at, self._position
 
     def _finish(self, life: PodLife, finished: int | None, deleted: int | None, *, was_seen: bool) -> None:
         at = self._leaving_time(life) if finished is None else self.seen.log_or_object_time(finished)

@@ -75,6 +75,8 @@ class PodLife(msgspec.Struct, kw_only=True, omit_defaults=True, gc=False):
     bound: int | None = None
     started: int | None = None
     """When its containers first ran."""
+    start_position: int = 0
+    """The position of the event whose phase showed that."""
     outages: tuple[int, ...] = ()
     """The times at which a main container or its node went down, and at which it ran again, in turn."""
     ended: int | None = None

@@ -75,7 +75,8 @@ class JobLife(NamedTuple):
     """A job's periods, which follow each other without a gap.
 
     `bound` is when the Pods that it needs first had nodes, and `started` when they first ran. `counts` are
-    its periods before they were settled, of which some have no length.
+    its periods before they were settled, of which some have no length. Before the time `known_since`, it
+    may have had Pods whose events were pruned.
     """
 
     periods: Sequence[SteadyPeriod]
@@ -83,6 +84,7 @@ class JobLife(NamedTuple):
     started: int | None
     stops: Sequence[Stop]
     counts: Sequence[SteadyPeriod] = ()
+    known_since: int = 0
 
     @property
     def ending(self) -> Ending | None:
