@@ -49,6 +49,7 @@ class AppendingLog(EventLog):
         this is unknown.
         """
         sent: PendingAppends | None = None
+        ids: dict[str, int] = {}
         try:
             with self._lock_stream() as (connection, head), self.store.reading_on(connection):
                 if head.damage is not None:

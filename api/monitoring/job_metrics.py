@@ -26,28 +26,17 @@ from ganger.api.monitoring.namespace_labels import IsNamed, namespace_label
 from ganger.api.monitoring.next_run_metrics import NextRunMetrics
 from ganger.api.thread_throttle import ThreadThrottle
 from ganger.domain.errors import GangerError
-from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.times import SECOND
 from ganger.interpreting.gpus.cards import Gpus, to_card_count
-from ganger.report.projection import split_shared_claim_gpus
+from ganger.report.projection import folded_rows
 from ganger.report.rows import GpuPeriod, JobRow
 from ganger.worker.cluster_view import ClusterView
-lazy from ganger.report.tracker import JobTracker
 lazy from ganger.why.waiting.by_cause import JobsByCause, JobWithCause
 lazy from ganger.why.waiting.next_run_rounds import NextRunRounds
-
-# Metrics of the GPUs of a cluster and of the waits of its jobs, by the definitions of `ganger report`.
-#
-# A JobTracker follows the log from where it was when this process began to watch it. Rows that are closed are
-# counted and forgotten. If the tracker cannot go on from its position, a new one begins at a later State.
-# That gives the same GPUs, and misses the waits which ended in between.
-
 
 _JobKey = tuple[str, str, str, int]
 
 _BUCKETS_S: Final = (1, 5, 15, 60, 300, 900, 1800, 3600, 10_800, 21_600, 43_200, 86_400, 259_200, 604_800)
-_MAX_NEW_EVENTS: Final = 50_000
-"""If there are more new events than these, they are skipped, so that the cost of a scrape has a limit."""
 
 _PREFIX: Final = "ganger_unstarted_"
 _LABELS: Final = ("cluster", "namespace", "stage", "code", "outlook")
@@ -74,72 +63,53 @@ class _WaitHistogram(NamedTuple):
 
 
 class GpuUsage:
-    """Tracks a cluster's GPU totals and job waits. One thread may `update` it while others read."""
+    """A cluster's GPU totals and job waits, from the fold of its reports. Others may read during `update`."""
 
     def __init__(self, cluster: ClusterView) -> None:
         self.cluster = cluster
         self.gpus: _GpuTotals | None = None
         """None until the first update has ended, and after one that failed."""
         self.waits = _WaitHistogram()
-        self._log, self._position = cluster.log, cluster.position
-        self._tracker: JobTracker | None = None
-        self._on_nodes: dict[str, Gpus] = {}
-        self._counted: dict[str, _JobKey] = {}
-        """The open rows whose wait is not to be counted again, by their ids."""
+        self._counts_after = self._updated_at = cluster.state.at
+        """The log's time when the counting began, and at the last update."""
+        self._counted: set[_JobKey] = set()
 
     def update(self) -> None:
-        """Apply new log events to the totals. After a GangerError, the next update tries again."""
-        try:
-            self._process_new_events()
-        except BaseException:
-            self._tracker = self.gpus = None  # the tracker may have taken a part of the events
-            raise
+        """Bring the totals up to date. After a GangerError, the next update tries again."""
+        throttle = ThreadThrottle()
 
-    def _process_new_events(self) -> None:
-        log = self.cluster.log
-        after, head = max(self._position, log.position_before_start()), log.head().position
-        if log is not self._log or head - after > _MAX_NEW_EVENTS:  # it is another log if the store went back
-            after = head
-        if self._tracker is None or (log, after) != (self._log, self._position):
-            self._tracker = JobTracker(self.cluster, self.cluster.state_at(after), counts_stops=False)
-            self._on_nodes = {}
-            rows, counted_keys = self._tracker.rows_of_open_jobs(), set(self._counted.values())
-            self._counted = {
-                row.id: _job_key(row)
-                for row in rows
-                if row.started is not None or _job_key(row) in counted_keys
-            }
-        elif after == head:
-            return
-        self._tracker.fold_events(
-            EVENT_READER.decode_event(each.type, each.line) for each in log.read(after, head)
-        )
-        (closed, steps), rows = self._tracker.pop_closed_rows(), self._tracker.rows_of_open_jobs()
-        self._add_waits_to_histogram([*closed, *rows])
-        self._counted = {row.id: self._counted[row.id] for row in rows if row.id in self._counted}
-        on_nodes = self._on_nodes | {step.node: step.gpus for step in steps}
-        self._on_nodes = {node: gpus for node, gpus in on_nodes.items() if gpus}
-        gpus = _GpuTotals(sum(on_nodes.values()), Counter(), Counter())
-        for row in split_shared_claim_gpus(rows):
+        def give_way() -> bool:
+            throttle.sleep_if_others_busy()
+            return False
+
+        try:
+            at = self.cluster.log.head().at
+            rows, capacity = folded_rows(self.cluster, self._updated_at, give_way, saves_at_end=False)
+        except BaseException:
+            self.gpus = None
+            raise
+        self._add_waits_to_histogram(rows)
+        gpus = _GpuTotals(sum({step.node: step.gpus for step in capacity}.values()), Counter(), Counter())
+        for row in rows:
             allocated, waiting = _sum_ongoing_gpus(row.allocated), _sum_ongoing_gpus(row.waiting)
             if allocated or waiting:
                 gpus.allocated[row.namespace] += allocated
                 gpus.waiting[row.namespace] += waiting
-        self.gpus, self._log, self._position = gpus, log, head
+        self.gpus, self._updated_at = gpus, at
 
     def _add_waits_to_histogram(self, rows: Iterable[JobRow]) -> None:
         counts, sum_us = list(self.waits.counts), self.waits.sum_us
+        counted = set()
         for row in rows:
-            if row.started is not None and row.id not in self._counted:
-                self._counted[row.id] = _job_key(row)
-                counts[bisect_left(_BUCKETS_S, (row.started - row.created) / SECOND)] += 1
-                sum_us += row.started - row.created
-        self.waits = _WaitHistogram(tuple(counts), sum_us)
-
-
-def _job_key(row: JobRow) -> _JobKey:
-    """Return a job key that stays the same across JobTrackers, unlike the row's `id`."""
-    return row.kind, row.namespace, row.name, row.created
+            key = row.kind, row.namespace, row.name, row.created  # its `id` changes if the store goes back
+            if key in self._counted:
+                counted.add(key)
+            elif (started := row.known_start) is not None and started > self._counts_after:
+                counted.add(key)
+                wait = sum(row.known_wait(started))
+                counts[bisect_left(_BUCKETS_S, wait / SECOND)] += 1
+                sum_us += wait
+        self.waits, self._counted = _WaitHistogram(tuple(counts), sum_us), counted
 
 
 def _sum_ongoing_gpus(periods: Iterable[GpuPeriod]) -> Gpus:
@@ -158,7 +128,7 @@ class GpuMetrics(Collector):
         allocated = GaugeMetricFamily("ganger_allocated_gpus", "GPUs that bound Pods request", labels=labels)
         waiting = GaugeMetricFamily("ganger_waiting_gpus", "GPUs that jobs wait for", labels=labels)
         waits = HistogramMetricFamily(
-            "ganger_job_wait_seconds", "Time from a job's creation to its first start", labels=labels[:1]
+            "ganger_job_wait_seconds", "How long jobs have waited for their first start", labels=labels[:1]
         )
         limits = [*map(floatToGoString, _BUCKETS_S), "+Inf"]
         for usage in self._usages:

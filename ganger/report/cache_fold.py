@@ -89,6 +89,7 @@ class CacheFold:
             self.results, tracked = split_checkpoint(saved.body)
             self.blocks = list(saved.blocks)
             self.tracker = JobTracker(cluster, cluster.state_at(saved.position), tracked)
+        self._last_checkpoint = self.position
 
     def _first_tracker(self, cluster: ClusterView) -> JobTracker:
         begins = self.cache.begins
@@ -139,17 +140,19 @@ class CacheFold:
         progress: Callable[[int, int], None] = lambda _done, _total: None,
         *,
         until: int | None = None,
+        saves_at_end: bool = True,
     ) -> bool:
         """Fold up to `until` or the log's head; return False if `stop`, which follows each event, ended it.
 
+        A caller that takes many small steps turns `saves_at_end` off, since a checkpoint has all open jobs.
         A failure to save becomes a note of the cluster. Raises CorruptLog, Expired and StoreError.
         """
         log, begins = self.cache.log, self.cache.begins
         head = log.head().position
         end = head if until is None else until
         snapshots = sorted(snapshots_of(log).positions()) if self.may_save else []
-        checkpoint_due = self.position + CHECKPOINT_EVENTS
         while self.position < end:
+            checkpoint_due = max(self._last_checkpoint + CHECKPOINT_EVENTS, self.position + 1)
             spacing = snapshot_spacing(self.tracker.state, age=head - self.position, is_thinned=begins > 0)
             snapshot_due = (self.position // spacing + 1) * spacing
             self._fold_until(cluster, min(snapshot_due, checkpoint_due, end), stop)
@@ -158,22 +161,24 @@ class CacheFold:
                 near = bisect_right(snapshots, snapshot_due - spacing // 2)
                 if near == bisect_right(snapshots, snapshot_due + spacing // 2):
                     cluster.save_snapshot(self.tracker.state)
-            if is_stopped or self.position in (checkpoint_due, end):
+            if is_stopped or self.position == checkpoint_due or (saves_at_end and self.position == end):
                 self._save_checkpoint(cluster)
-                checkpoint_due = self.position + CHECKPOINT_EVENTS
+                self._last_checkpoint = self.position
             progress(self.position - begins, end - begins)
             if is_stopped:
                 return False
         return True
 
-    def advance_around_damage(self, cluster: ClusterView, stop: Callable[[], bool]) -> bool:
+    def advance_around_damage(
+        self, cluster: ClusterView, stop: Callable[[], bool], *, saves_at_end: bool
+    ) -> bool:
         """Do as `advance`, but skip each unreadable span. Call it while `keeping_skips_in(self.skipped)`.
 
         Raises DamagedEvent if the present state rests on the damage.
         """
         while True:
             try:
-                return self.advance(cluster, stop)
+                return self.advance(cluster, stop, saves_at_end=saves_at_end)
             except DamagedEvent as damage:
                 tracker = cluster.resume_after(damage, partial(JobTracker, cluster), self.position)
                 tracker.take_over_from(self.tracker)

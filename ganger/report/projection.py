@@ -80,13 +80,37 @@ class ProjectionStopped(Exception):
     """Raised if building a report's rows was stopped. The next build goes on from a saved cache."""
 
 
+def _all_jobs(blocks: Sequence[JobBlock], read: ReadBlock) -> Iterable[JobRow]:
+    return chain.from_iterable(map(read, blocks))
+
+
+@skipping_damage()
+def folded_rows(
+    cluster: ClusterView,
+    since: int,
+    stop: Callable[[], bool],
+    pick: PickJobs = _all_jobs,
+    *,
+    saves_at_end: bool = True,
+) -> _Folded:
+    """Return the jobs that were not over before `since`, and all changes of the nodes' capacity.
+
+    All callers of one process share the fold. Raises as `build_projection` does.
+    """
+    if isinstance(cluster, ListedCluster):
+        jobs, capacity = _rows_from_in_memory_log(cluster, stop)
+    else:
+        jobs, capacity = _rows_from_stored_log(cluster, since, stop, pick, saves_at_end=saves_at_end)
+    return split_shared_claim_gpus(jobs), capacity
+
+
 @skipping_damage()
 def build_projection(
     cluster: ClusterView,
     since: int | None = None,
     until: int | None = None,
     stop: Callable[[], bool] = lambda: False,
-    pick: PickJobs = lambda blocks, read: chain.from_iterable(map(read, blocks)),
+    pick: PickJobs = _all_jobs,
     now: int | None = None,
     at: int | None = None,
 ) -> Projection:
@@ -101,12 +125,7 @@ def build_projection(
     log, is_in_memory, observed = cluster.log, isinstance(cluster, ListedCluster), cluster.state.observed
     # It begins with the oldest of all its jobs.
     is_list = observed is not None and observed.source in SNAPSHOT_SOURCES
-    jobs, capacity = (
-        _rows_from_in_memory_log(cluster, stop)
-        if is_in_memory
-        else _rows_from_stored_log(cluster, 0 if is_list else since or 0, stop, pick)
-    )
-    jobs = split_shared_claim_gpus(jobs)
+    jobs, capacity = folded_rows(cluster, 0 if is_list else since or 0, stop, pick)
     jobs.sort(key=attrgetter("created", "id"))
     logged = window_from_log_start_to_now(cluster)
     begin = logged.begin
@@ -200,7 +219,7 @@ def estimate_projection_cost(cluster: ClusterView, since: int) -> int:
 
 
 def _rows_from_stored_log(
-    cluster: ClusterView, since: int, stop: Callable[[], bool], pick: PickJobs
+    cluster: ClusterView, since: int, stop: Callable[[], bool], pick: PickJobs, *, saves_at_end: bool
 ) -> _Folded:
     memory = _FOLDS.setdefault(cluster, _FoldInMemory())
     while not memory.lock.acquire(timeout=0.05):
@@ -214,7 +233,7 @@ def _rows_from_stored_log(
             try:
                 fold = CacheFold(cluster, cache) if is_damaged else _furthest_fold(cluster, memory.fold)
                 with keeping_skips_in(fold.skipped):
-                    _advance_and_remember(cluster, fold, memory, stop)
+                    _advance_and_remember(cluster, fold, memory, stop, saves_at_end=saves_at_end)
                     return _rows_of_fold(fold, since, stop, pick)
             except Expired:
                 if cluster.log.position_before_start() == cache.begins:  # else it was pruned meanwhile
@@ -253,11 +272,16 @@ def _furthest_fold(cluster: ClusterView, remembered: CacheFold | None) -> CacheF
 
 
 def _advance_and_remember(
-    cluster: ClusterView, fold: CacheFold, memory: _FoldInMemory, stop: Callable[[], bool]
+    cluster: ClusterView,
+    fold: CacheFold,
+    memory: _FoldInMemory,
+    stop: Callable[[], bool],
+    *,
+    saves_at_end: bool,
 ) -> None:
     memory.fold = None  # an error leaves it half changed
     with cluster.saving_caches():
-        is_complete = fold.advance_around_damage(cluster, stop)
+        is_complete = fold.advance_around_damage(cluster, stop, saves_at_end=saves_at_end)
     if sum(map(len, fold.unsaved.values())) <= MAX_UNSAVED_BYTES:
         memory.fold = fold
     if not is_complete:

@@ -272,7 +272,8 @@ class ClusterMachine(RuleBasedStateMachine):
                 encode_event_for_append(each, actor=SCHEDULER, cause=decision.cause)
                 for each in decision.payloads
             ]
-            self.cluster.log.append_all([EventBatch(drafts=drafts, at=self.clock.now())])
+            with self.cluster.log.transaction() as transaction:
+                transaction.append(EventBatch(drafts=drafts, at=self.clock.now()))
             self.the_scheduling_rules_pass()
             raise
 

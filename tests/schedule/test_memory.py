@@ -156,5 +156,5 @@ def test_manifest_cache_is_invalidated_when_the_log_rolls_back(sqlite_store):
         return dict(maker.labels)[JOB_NAME]
 
     assert [job_named("lost"), job_named("not read")] == ["lost", "lost"]
-    world.cluster._drop_state(world.cluster.position)  # as when its store goes back
+    world.cluster._current.drop(world.cluster.position)  # as when its store goes back
     assert job_named("new") == "new"
