@@ -226,6 +226,7 @@ class Clusters(ClusterOpener):
 
     def _create_worker(self, name: str) -> Worker:
         cluster = self.open(name).requests.cluster
+        cluster.refresh()  # so far, only the readers may have noticed that the store went back
         return Worker(cluster, limits=SERVER_LIMITS, timed=self.metrics.make_attempt_time_observer(cluster))
 
 

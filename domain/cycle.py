@@ -21,6 +21,7 @@ KEP-4671.
 from bisect import bisect_left
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
+from itertools import islice
 
 import msgspec
 from msgspec.structs import replace
@@ -74,6 +75,24 @@ from ganger.domain.state.state import State
 def decide(state: State, now: int) -> Decision | None:
     """Try to schedule the next due Pod or group; return the decision, or None. Does not modify `state`."""
     return policy_of(state).next_decision(now, lambda entity: decide_for(state, entity, now))
+
+
+class _TooLarge(Exception):
+    """Ends the search for the next decision."""
+
+
+def decide_if_small(state: State, now: int, most_pods: int) -> Decision | None:
+    """Do as `decide`, but return None if that would have to try a group with more pending Pods."""
+
+    def try_entity(entity: Entity) -> Decision:
+        if next(islice(state.pending_pods_of(entity), most_pods, None), None) is not None:
+            raise _TooLarge
+        return decide_for(state, entity, now)
+
+    try:
+        return policy_of(state).next_decision(now, try_entity)
+    except _TooLarge:
+        return None
 
 
 def next_decision_time(state: State, now: int) -> int | None:

@@ -231,7 +231,11 @@ def _rows_from_stored_log(
         while True:
             cache = report_cache_of(cluster.log)
             try:
-                fold = CacheFold(cluster, cache) if is_damaged else _furthest_fold(cluster, memory.fold)
+                fold = (
+                    CacheFold(cluster, cache)
+                    if is_damaged
+                    else _furthest_fold(cluster, memory.fold, saves_at_end=saves_at_end)
+                )
                 with keeping_skips_in(fold.skipped):
                     _advance_and_remember(cluster, fold, memory, stop, saves_at_end=saves_at_end)
                     return _rows_of_fold(fold, since, stop, pick)
@@ -254,7 +258,7 @@ def _forget_fold_after_repair(cluster: ClusterView, memory: _FoldInMemory) -> No
         memory.fold = None
 
 
-def _furthest_fold(cluster: ClusterView, remembered: CacheFold | None) -> CacheFold:
+def _furthest_fold(cluster: ClusterView, remembered: CacheFold | None, *, saves_at_end: bool) -> CacheFold:
     """Return the fold in memory, unless it is of another log, or far behind the stored checkpoint."""
     log = cluster.log
     if remembered is None or (remembered.cache.log, remembered.cache.begins) != (
@@ -265,7 +269,8 @@ def _furthest_fold(cluster: ClusterView, remembered: CacheFold | None) -> CacheF
     with suppress(StoreError):  # `resume` has left a note
         cache = remembered.cache
         is_behind = cache.position() > remembered.position + _RESUME_EVENTS and cache.load() is not None
-        must_save_again = remembered.may_save and not remembered.skipped and cache.load() is None
+        will_save = saves_at_end and remembered.may_save and not remembered.skipped
+        must_save_again = will_save and cache.load() is None
         if is_behind or must_save_again:
             return CacheFold.resume(cluster)
     return remembered

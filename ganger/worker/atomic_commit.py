@@ -1,6 +1,7 @@
 """The atomic commit: the one way in which requests, observations and decisions get into the log.
 
-A commit is one SQL transaction:
+The *log* is a table of events. The *State* is the cluster in memory, and to *fold* an event is to apply it to
+the State. A commit is one SQL transaction:
 
     BEGIN
     lock the log's row             other writers wait from here on, also those of other processes
@@ -47,11 +48,12 @@ class NewBatch(NamedTuple):
 
 
 class Write(NamedTuple):
-    """What one transaction does. Both functions are called while the log is locked.
+    """What one transaction does. Its functions are called while the log is locked.
 
     `check` comes first, and gets the position at which the log ends. It raises an error if work that was done
     before the lock is outdated. `batches` is called once the State is up to date. It may make each batch only
-    when it is asked for, on the State that the batch before it has left.
+    when it is asked for, on the State that the batch before it has left. `alongside` writes rows of other
+    tables, such as the place of a recorder in its watches. A second try calls all three again.
     """
 
     batches: Callable[[], Iterable[NewBatch]]
@@ -85,20 +87,21 @@ class Committer:
 
     def _run_transaction(self, log: AppendingLog | Branch, write: Write) -> list[Event]:
         cluster, events = self._cluster, list[Event]()
-        committed = self._current.state.position  # loading a State is slow, so it comes before the lock
+        last_stored = self._current.state.position  # loading a State is slow, so it comes before the lock
         self.began_s = time.monotonic()
         try:
             self._require_right_clock()
-            with log.transaction(write.alongside) as transaction:
+            with log.transaction(write.alongside) as transaction:  # BEGIN, and lock
                 write.check(transaction.head.position)
-                if transaction.head.position > committed:
+                if transaction.head.position > last_stored:
                     cluster.refresh()
-                    committed = cluster.position
+                    last_stored = cluster.position
                 for batch in write.batches():
                     self._add(batch, transaction, events)
-        except BaseException:
+            # The end of that block has sent INSERT and COMMIT.
+        except BaseException:  # ROLLBACK
             if events:  # the State has them, but the log has not
-                self._current.drop(committed)
+                self._current.drop(last_stored)
                 cluster.past_totals.drop_pending()
             raise
         finally:
@@ -122,7 +125,7 @@ class Committer:
             return
         new = [Event(position, at, each) for position, each in enumerate(batch.payloads, appended.first)]
         events += new
-        try:
+        try:  # for charts, `past_totals` counts the State's totals at round times
             self._current.fold(self._cluster.past_totals.sample_during_fold(state, new))
         except Exception as error:
             index = state.position + 1 - appended.first  # a fold stops before the event that fails

@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final, NamedTuple, Protocol
 
-from ganger.domain.cycle import decide, next_decision_time
+from ganger.domain.cycle import decide, decide_if_small, next_decision_time
 from ganger.domain.errors import GangerError
 from ganger.domain.events import Event, GroupAttempted
 from ganger.domain.events.envelope import SCHEDULER
@@ -71,18 +71,20 @@ class Limits(NamedTuple):
     """The most scheduling decisions, events and seconds for one transaction.
 
     With 0 decisions, nothing is scheduled: only kubelets and controllers act. `seconds` also limits how long
-    the scheduler waits for them.
+    the scheduler waits for them. A group with more than `pods` pending Pods can take seconds, so it only
+    comes first in a transaction: that decision is made before the log is locked.
     """
 
     decisions: int = 64
     events: int = 1_000
     seconds: float = math.inf
+    pods: int | None = None
 
 
 VIRTUAL_TIME_LIMITS: Final = Limits()
 """For virtual time: the log must not depend on how long a computation takes."""
 
-SERVER_LIMITS: Final = Limits(seconds=0.05)
+SERVER_LIMITS: Final = Limits(seconds=0.05, pods=100)
 """For a server: other writers wait for the log, and the first entity of a run for its commit."""
 
 
@@ -145,8 +147,11 @@ class Decider:
     def _continue_run(self, run: list[_TimedDecision]) -> Iterator[Decision]:
         """Add decisions to those of one transaction. The caller folds each before it asks for the next."""
         while not (run and self._is_full(run)):
-            began = time.perf_counter()
-            decision = decide(self.cluster.state, self.cluster.clock.now())
+            began, state, now = time.perf_counter(), self.cluster.state, self.cluster.clock.now()
+            if run and self.limits.pods is not None:
+                decision = decide_if_small(state, now, self.limits.pods)
+            else:
+                decision = decide(state, now)
             if decision is None:
                 return
             run.append(_TimedDecision(decision, began))

@@ -178,8 +178,11 @@ class FoldedLog:
                 return
             self._current.drop(self.position)
             store.recreate_file_if_removed()
-            snapshots, samples = open_caches(self.log)
-            new = FoldedLog(self.log.successor, snapshots, clock=self.clock, samples=samples)
+            log = self.log
+            while log.seen.loss is not None:  # another reader of `log` may have seen it go back again
+                log = log.successor
+            snapshots, samples = open_caches(log)
+            new = FoldedLog(log, snapshots, clock=self.clock, samples=samples)
             self.on_state_loaded(new.state)
             self.log, self._snapshots, self.past_totals = new.log, snapshots, new.past_totals
             self._current.replace(new.state)

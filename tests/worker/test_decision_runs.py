@@ -8,6 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from ganger.domain import cycle
 from ganger.domain.cycle import decide
 from ganger.domain.events import Event, GroupAttempted
 from ganger.domain.events.envelope import decode_line
@@ -23,6 +24,7 @@ from ganger.store.engine import Store
 from ganger.store.errors import CommitConflict, StaleEpoch, StoreUnavailable
 from ganger.store.leases import acquire
 from ganger.store.verify import verify_log
+from ganger.testing.manifests import configuration
 from ganger.worker import cycle_worker
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -391,3 +393,21 @@ def test_single_decision_is_timed_too(sqlite_store: Store) -> None:
     told: list[str] = []
     Worker(at.cluster, timed=lambda attempt, _: told.append(attempt.entity)).step()
     assert told == ["PodGroup/default/a"]
+
+
+@pytest.mark.parametrize("policy", ["kube-scheduler", "gpu"])
+def test_a_large_gang_is_not_decided_while_the_log_is_locked(sqlite_store, monkeypatch, policy):
+    at = RunSetup(sqlite_store, node("n", cpu="8"), *gang("a"), *gang("b"), *gang("large", 3), *gang("z"))
+    at.cluster.configure(configuration(ganger={"policy": policy}))
+    decide_for, under_lock = cycle.decide_for, []
+
+    def noting(state, entity, now):
+        under_lock.extend([entity.key] if at.store.backend.is_locked(at.stream) else [])
+        return decide_for(state, entity, now)
+
+    monkeypatch.setattr(cycle, "decide_for", noting)
+    Worker(at.cluster, limits=Limits(pods=2)).settle(at.clock)
+    assert "default/b" in under_lock
+    assert "default/large" not in under_lock
+    assert at.cluster.state.pods["default/large-0"].node == "n"
+    at.assert_sound()

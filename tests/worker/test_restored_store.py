@@ -2,6 +2,7 @@
 
 import asyncio
 import shutil
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -16,7 +17,7 @@ from ganger.store.log import EventLog
 from ganger.store.verify import verify_log
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
-from support.objects.build import node
+from support.objects.build import node, pod
 from support.running.record_writing import writer_of
 from support.stores.restoring import backed_up
 
@@ -120,3 +121,31 @@ def test_the_write_ahead_log_of_a_moved_file_is_left_alone(sqlite_store: Store, 
     with pytest.raises(NotAStore, match="removed or replaced while in use"):
         cluster.apply([node("m")])
     assert wal.read_bytes() == before
+
+
+def test_a_server_writes_after_two_restores_with_only_reads_between_them(store, location):
+    opened(store).apply([node("a")])
+    with closing(Clusters(store, "default", clock=SystemClock, work=False)) as clusters:
+        writing = clusters.open("default").requests.cluster
+        with backed_up(location) as restore_first:
+            writing.apply([node("b")])
+            with backed_up(location) as restore_second:
+                writing.apply([node("c")])
+                restore_second()
+            clusters.open("default").cluster.refresh()
+            restore_first()
+        clusters.open("default").cluster.refresh()
+        writing.apply([node("d")])
+    assert list(opened(store).state.node_records) == ["a", "d"]
+
+
+def test_a_server_that_has_never_written_schedules_after_a_restore(store, location):
+    opened(store).apply([node("n"), pod("p")])
+    with closing(Clusters(store, "default", clock=SystemClock, work=False)) as clusters:
+        with backed_up(location) as restore:
+            opened(store).apply([node("lost")])
+            clusters.open("default").cluster.refresh()
+            restore()
+        clusters.open("default").cluster.refresh()
+        assert clusters._create_worker("default").step()
+    assert opened(store).state.pods["default/p"].node == "n"
