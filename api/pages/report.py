@@ -332,7 +332,7 @@ def report_table_values(
     """Return the template values of the sorted, paginated table. Raises BadRequest."""
     groups: Sequence[ReportGroup] = report.groups
     left_out = () if by == "model" else ("allocatable", *(_AGGREGATE_COLUMNS if by == "job" else ()))
-    if not report.total.stops:
+    if not (report.total.stops or report.total.wait_after_stops_hours):
         left_out = (*left_out, "stops", "afterStops")
     columns = {name: each for name, each in _COLUMNS.items() if name not in left_out}
     sort = sort or ("name" if by == "size" else "gpuHours")

@@ -108,7 +108,7 @@ def _describe_stops(report: Report, *, beside_total: bool) -> Iterator[str]:
         causes = describe_causes(in_table, at_least=is_lower_bound)
         yield f"{jobs} were {causes}{f', and {waited}' if waited else ''}."
     elif waited and not beside_total:
-        yield f"After stops, jobs {waited}."
+        yield f"After their first start, jobs {waited}."
     yield from _describe_lost_work(report, is_lower_bound=is_lower_bound)
     if undated := sum(each.undated for each in report.stops_in_window):
         stops = count_noun(undated, "further stop" if in_window else "stop")

@@ -151,7 +151,7 @@ class ReportGroup(JsonFields, msgspec.Struct, frozen=True, rename="camel", gc=Fa
     stops_by_cause: dict[str, int] = {}
     """The number of stops for each cause that occurred, such as `drained`, the most frequent first."""
     wait_after_stops_hours: float = 0.0
-    """The hours that jobs which had started waited to run again after a stop. No other wait includes them."""
+    """The hours that jobs waited after their first start, mostly after stops. No other wait has them."""
     at_least: bool = False
     """True (1 in CSV) if a job's past was pruned, not exported, or is not in a dump.
     The waits, preemptions, stops and jobs

@@ -8,7 +8,7 @@ from ganger.domain.answers import ItemPage, JsonFields
 from ganger.interpreting.workloads.lives.ending import LifeState
 
 
-class PeriodItem(JsonFields, msgspec.Struct, frozen=True, kw_only=True):
+class PeriodItem(JsonFields, msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """The beginning of a period of a job, or the job's end."""
 
     position: int

@@ -89,12 +89,12 @@ def command(
     """Print who used the GPUs, who waited and why, and how many GPUs were idle meanwhile.
 
     The default window is all recorded time. JOBS are the jobs created in the window. A wait lasts from the
-    creation of a job to its first start, and has three parts: IN QUEUE until the job is admitted or resumed,
+    creation of a job to its first start, and has three parts: IN QUEUE until a queue admits the job,
     SCHEDULING until its Pods have nodes, and STARTUP until they run. GPU-HOURS are what bound Pods requested
     in the window, also for older jobs. A GPU is a card: a slice or a fraction counts with its share.
 
-    If jobs were preempted, evicted or restarted, STOPS says how often, and AFTER STOPS how long they then
-    waited to run again, in all.
+    If jobs were preempted, evicted or restarted, STOPS says how often. AFTER STOPS is how long jobs waited
+    after their first start, in all. A suspension by a user is no wait.
     """
     # The namespace of the kubeconfig's context does not count.
     only = namespace if options.is_option_given("namespace") and not all_namespaces else None

@@ -84,7 +84,7 @@ def _add_table(page: TextLines, report: Report, by: GroupBy) -> None:
         name = "GPUS PER JOB" if by == "size" else (grouping_label_key(by) or by).upper()
         header = [name, *_GROUP_COLUMNS, *(("ALLOCATABLE",) if by == "model" else ())]
         rows = list(map(_group_row, groups))
-    if report.total.stops:
+    if report.total.stops or report.total.wait_after_stops_hours:
         header += _STOP_COLUMNS
         rows = [(*row, *_stop_cells(group)) for row, group in zip(rows, groups, strict=True)]
     drop_order = _JOB_DROP_ORDER if by == "job" else _GROUP_DROP_ORDER
