@@ -28,8 +28,14 @@ from ganger.interpreting.findings.finding import Fix
 from ganger.interpreting.findings.stops import PREEMPTIONS
 from ganger.tables.object_output import format_json_or_yaml
 from ganger.text.ages import format_duration
-from ganger.whatif.forking.job_timelines import JobCourse, StartInFork
-from ganger.whatif.remedy_simulation import AffectedJob, RemedySimulator, TriedHelp, proved_remedies_by_name
+from ganger.whatif.remedy_simulation import (
+    AffectedJob,
+    JobCourse,
+    RemedySimulator,
+    StartInFork,
+    TriedHelp,
+    proved_remedies_by_name,
+)
 from ganger.why.answer.explanation import BlamedChange, Explanation
 from ganger.why.answer.headline import headline_of, needs_remedies, offered_remedies, remedies_of
 from ganger.why.help_cache import HelpCache, HelpQuestion, url_names_of_changes

@@ -144,9 +144,12 @@ class JobRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
         return JobLifecycle(self.created, self.stage, self.admitted, self.bound, self.started, ended)
 
     def waits(self) -> Iterator[tuple[int, int | None]]:
-        """Yield the beginning and the end of each wait that counts. The end is None while it lasts."""
+        return self.spans(PeriodActivity.WAITING)
+
+    def spans(self, activity: PeriodActivity) -> Iterator[tuple[int, int | None]]:
+        """Yield the beginning and the end of each such period that counts. The end is None while it lasts."""
         for index, period in enumerate(self.periods, 1):
-            if period.activity is PeriodActivity.WAITING and not period.is_teardown:
+            if period.activity is activity and not period.is_teardown:
                 yield period.since, self.periods[index].since if index < len(self.periods) else self.ended
 
     @property

@@ -80,13 +80,20 @@ class JobTracker:
     """Applies log events to a State, and builds the report's job and capacity rows from them.
 
     To resume, pass as `saved` the checkpoint that was serialized at the same log position as `state`.
-    Without `counts_stops`, the rows have no stops.
+    Without `counts_stops`, the rows have no stops. Of the nodes, Pods and jobs' objects that `state` has
+    already, it tracks those for whose subjects `is_wanted` is true.
     """
 
     FORMAT: Final = FORMAT
 
     def __init__(
-        self, cluster: ClusterView, state: State, saved: bytes | None = None, *, counts_stops: bool = True
+        self,
+        cluster: ClusterView,
+        state: State,
+        saved: bytes | None = None,
+        *,
+        counts_stops: bool = True,
+        is_wanted: Callable[[str], bool] = lambda _: True,
     ) -> None:
         self.state = state
         self._kept = kept = _Checkpoint() if saved is None else msgspec.json.decode(saved, type=_Checkpoint)
@@ -104,7 +111,7 @@ class JobTracker:
         """By subject and uid, the rows that open jobs had before an unreadable span."""
         if saved is None and state.position:
             kept.begins = state.at
-            self._load_initial_state(cluster)
+            self._load_initial_state(cluster, is_wanted)
 
     @property
     def index(self) -> JobIndex:
@@ -181,26 +188,29 @@ class JobTracker:
     def _namespace_labels(self, job: TrackedJob) -> Mapping[str, str]:
         return self.state.nodes.pods_on_nodes.namespaces.get(job.subject.split("/")[1], {})
 
-    def _load_initial_state(self, cluster: ClusterView) -> None:
+    def _load_initial_state(self, cluster: ClusterView, is_wanted: Callable[[str], bool]) -> None:
         """Start tracking the nodes, jobs, groups and Pods that exist where the log begins."""
         state = self.state
+        nodes = {name: node for name, node in state.node_records.items() if is_wanted(f"Node/{name}")}
         groups = sorted([*state.composites.values(), *state.groups.values()], key=lambda each: each.arrival)
-        pods = sorted(state.pods.values(), key=lambda each: each.arrival)
+        pods = [pod for pod in state.pods.values() if is_wanted(pod.subject)]
+        pods.sort(key=lambda each: each.arrival)
         annotated = [pod for pod in pods if scheduler_allows_fractions(pod.spec) and not pod.spec.extended]
-        positions = [each.manifest for each in state.node_records.values()]
+        positions = [each.manifest for each in nodes.values()]
         positions += [each.manifest for each in groups] + [each.manifest for each in annotated]
         manifests = cluster.manifests_at(positions) if positions else {}
-        for name, node in state.node_records.items():
+        for name, node in nodes.items():
             manifest = msgspec.json.encode(manifests[node.manifest])
             self._nodes.record_node_readiness(name, manifest)
             self.follower.read_node(name, manifest)
         for name, absence in sorted(state.absent.items()):
             note_deleted_node(self.follower.nodes, name, absence.at)
-        self._nodes.record_capacity(sorted(state.node_records), state.at, is_late=True)
+        self._nodes.record_capacity(sorted(nodes), state.at, is_late=True)
         self._kept.nodes.in_first_list = not self.follower.seen.slack  # a watch has listed before the cut
         for kind, objects in sorted(state.read_objects.items()):
             for key in sorted(objects) if is_job_kind(kind) else ():
-                self._parts.add_job_object(kind, objects[key])
+                if is_wanted(f"{kind}/{key}"):
+                    self._parts.add_job_object(kind, objects[key])
         for group in groups:
             self._parts.add_group(group, manifests[group.manifest])
         if state.position == cluster.log.position_before_start():  # a prune keeps the steps of these Pods

@@ -1,11 +1,8 @@
-"""The effects of a change by job: a group, or all Pods without a group that one workload has made.
-
-A job counts once. If it gains or loses Pods, that is its effect, whatever the shift of its start.
-"""
+"""The effects of a change by job. One job can be delayed, moved and spared at once."""
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from typing import Literal
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from typing import Final, Literal
 
 import msgspec
 from msgspec import UNSET, UnsetType
@@ -15,11 +12,17 @@ from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.interpreting.workloads.jobs.job_view import view_of
 from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.whatif.drain import DrainedPod
+from ganger.whatif.forking.fork_jobs import ForkJobs, RunKey
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import CANNOT_TELL, EntityOutcome, WhatIfPart
 from ganger.whatif.still_waiting import WaitingJobs
 
 JobEffect = Literal["starts", "spared", "moves", "waits", "stops", "unknown", "differs"]
+PartialEffect = Literal[
+    "preempted", "stops", "waits", "delayed", "unknown", "spared", "starts", "earlier", "moves"
+]
+
+_MAIN_EFFECTS: Final[Sequence[JobEffect]] = ("stops", "waits", "unknown", "spared", "starts", "moves")
 
 
 class OutcomeDifference(WhatIfPart, frozen=True, kw_only=True):
@@ -37,7 +40,10 @@ class JobDifference(WhatIfPart, frozen=True, kw_only=True):
 
     job: str
     effect: JobEffect
-    """What the change does to the job. `spared` means that it is preempted only without the change."""
+    """The first of `effects`, apart from `preempted`, `delayed` and `earlier`. `differs` if there is none."""
+    effects: tuple[PartialEffect, ...] = ()
+    """All that the change does to the job, its losses first. `preempted` means that more of its Pods are
+    evicted for other jobs with the change, and `spared` that some are only without the change."""
     entities: tuple[str, ...]
     """The job's groups and single Pods whose result differs."""
     evicted: int
@@ -53,52 +59,44 @@ class JobDifference(WhatIfPart, frozen=True, kw_only=True):
     because: str | None = None
     """For a job that was drained, why its Pods wait."""
     start_shift_us: int | None = None
-    """How much later the job starts with the change, in microseconds; negative if it starts earlier. For
-    Pods without a group, it is the largest shift. None unless the job starts in both forks."""
+    """How much later the job starts with the change, in microseconds; negative if it starts earlier.
+    For a job that runs already, it is that of its first new Pod. None unless it starts in both forks."""
     superseded: str | UnsetType = UNSET
     """If a later job has taken its name: when that was created, in RFC 3339."""
-
-    def includes(self, difference: OutcomeDifference) -> bool:
-        return difference.entity in self.entities and difference.superseded == self.superseded
-
-
-def map_entities_to_jobs(entities: Collection[str], forks: Sequence[Fork]) -> dict[str, str]:
-    """Map each Pod or group to its job: a Pod's owning workload, or else the Pod or group itself."""
-    jobs = {entity: entity for entity in entities}
-    keys = {entity.removeprefix("Pod/") for entity in entities if entity.startswith("Pod/")}
-    for fork in forks:
-        pods = [fork.state.pods[key] for key in keys if key in fork.state.pods]
-        for pod, maker in OwnerLookup.for_cluster(fork.cluster).pair_with_owners(pods):
-            jobs[pod.subject] = maker.job_subject(pod.namespace) or pod.subject
-        keys -= {pod.key for pod in pods}
-    return jobs
 
 
 def summarize_effects_by_job(
     differences: Sequence[OutcomeDifference],
-    job_of: Mapping[str, str],
+    forks: Sequence[ForkJobs],
     evicted: Sequence[DrainedPod],
     waiting: WaitingJobs,
     ended: Collection[str],
 ) -> Iterator[JobDifference]:
     """Group `differences` by job, in the order of their names. `ended` has the Pods of jobs that fail."""
-    by_job: dict[tuple[str, str], list[OutcomeDifference]] = {}
+    without, changed = forks
+    by_job: dict[RunKey, list[OutcomeDifference]] = {}
     for each in differences:
-        by_job.setdefault((job_of[each.entity], each.superseded or ""), []).append(each)
+        for key in jobs_of(RunKey(each.entity, each.superseded or ""), forks):
+            by_job.setdefault(key, []).append(each)
     drained = Counter(each.job for each in evicted)
     failed = {each.job for each in evicted if each.pod in ended}
     lost = Counter(each.job for each in evicted if not each.replaced or each.job in failed)
-    displaced = [each for each in waiting.waiting_subjects_except(()) if job_of.get(each) in drained]
-    causes = waiting.group_by_cause(displaced, job_of, merge=False)
+    displaced = [each for each in waiting.waiting_subjects_except(()) if changed.names.get(each) in drained]
+    causes = waiting.group_by_cause(displaced, changed.names, merge=False)
     because = {job: each.because for each in causes for job in each.jobs}
-    for (job, superseded), of_job in sorted(by_job.items()):
+    for key, of_job in sorted(by_job.items()):
+        job = key.subject
         before = [each.without for each in of_job if each.without]
         after = [each.changed for each in of_job if each.changed and job not in failed]
         old = {pod: node for each in before for pod, node in each.nodes.items()}
         new = [node for each in after for pod, node in each.nodes.items() if old.get(pod) != node]
+        starts = without.start_of(key), changed.start_of(key)
+        shift = _start_shift_us(starts, (_first_binding(before), _first_binding(after)))
+        effects = tuple(_effects_on_job(before, after, shift or 0, placed=len(new), lost=lost[job]))
         yield JobDifference(
             job=job,
-            effect=_classify_job_effect(before, after, has_moved=bool(new), has_lost=job in lost),
+            effect=next((each for each in _MAIN_EFFECTS if each in effects), "differs"),
+            effects=effects,
             entities=tuple(each.entity for each in of_job),
             evicted=drained[job],
             lost=lost[job],
@@ -106,23 +104,25 @@ def summarize_effects_by_job(
             nodes=tuple(sorted(set(new))),
             waiting=_unbound_pod_count(after),
             because=None if job in failed else because.get(job),
-            start_shift_us=_start_shift_us(of_job),
-            superseded=superseded or UNSET,
+            start_shift_us=shift,
+            superseded=key.superseded or UNSET,
         )
 
 
-def _start_shift_us(differences: Sequence[OutcomeDifference]) -> int | None:
-    """Return the largest shift between a job's n-th start without the change and its n-th start with it."""
-    before = _start_times(each.without for each in differences)
-    after = _start_times(each.changed for each in differences)
-    if len(before) != len(after):
-        return None
-    return max((new - old for old, new in zip(before, after, strict=True)), key=abs, default=None)
+def jobs_of(entity: RunKey, forks: Iterable[ForkJobs]) -> set[RunKey]:
+    """Return the jobs of a group or single Pod in any of the `forks`."""
+    return {job for fork in forks for job in fork.jobs.get(entity, ())}
 
 
-def _start_times(outcomes: Iterable[EntityOutcome | None]) -> list[int]:
-    certain = (each for each in outcomes if each and each.verdict != CANNOT_TELL)
-    return sorted(parse_rfc3339(each.started) for each in certain if each.started)
+def _start_shift_us(starts: Sequence[int | None], bindings: Sequence[int | None]) -> int | None:
+    """Compare the starts of a job's runs. If it begins a run in neither fork, compare its first bindings."""
+    old, new = bindings if starts == (None, None) else starts
+    return None if old is None or new is None or None in bindings else new - old
+
+
+def _first_binding(outcomes: Iterable[EntityOutcome]) -> int | None:
+    certain = (each.started for each in outcomes if each.verdict != CANNOT_TELL)
+    return min(map(parse_rfc3339, filter(None, certain)), default=None)
 
 
 def notable_shift_us(job: JobDifference) -> int:
@@ -159,19 +159,30 @@ def jobs_ended_for_good(
     return ended
 
 
-def _classify_job_effect(
-    before: Sequence[EntityOutcome], after: Sequence[EntityOutcome], *, has_moved: bool, has_lost: bool
-) -> JobEffect:
+def _effects_on_job(
+    before: Sequence[EntityOutcome], after: Sequence[EntityOutcome], shift_us: int, placed: int, lost: int
+) -> Iterator[PartialEffect]:
     had, has = (sum(len(each.nodes) - len(each.orphaned) for each in side) for side in (before, after))
-    if has_lost:
-        return "stops"
-    if has < had:
-        return "waits" if _unbound_pod_count(after) > _unbound_pod_count(before) else "stops"
-    if any(each.verdict == CANNOT_TELL for each in after):
-        return "unknown"
+    old_victims, new_victims = (
+        sum(not victim.released for each in side for victim in each.evicted) for side in (before, after)
+    )
+    is_unknown = any(each.verdict == CANNOT_TELL for each in after)
+    if new_victims > old_victims:
+        yield "preempted"
+    if lost or has < had:
+        yield "waits" if not lost and _unbound_pod_count(after) > _unbound_pod_count(before) else "stops"
+    if shift_us >= SECOND:
+        yield "delayed"
+    if is_unknown:
+        yield "unknown"
     if any(each.evicted for each in before) and not any(each.evicted for each in after):
-        return "spared"
-    return "starts" if has > had else "moves" if has_moved else "differs"
+        yield "spared"
+    elif has > had and not is_unknown:
+        yield "starts"
+    if shift_us <= -SECOND:
+        yield "earlier"
+    if not is_unknown and placed > max(has - had, 0):
+        yield "moves"
 
 
 def _unbound_pod_count(outcomes: Sequence[EntityOutcome]) -> int:

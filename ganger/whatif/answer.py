@@ -6,32 +6,15 @@ from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
 from ganger.interpreting.describing.figures.references import LogMoment
-from ganger.whatif.affected_jobs import (
-    JobDifference,
-    OutcomeDifference,
-)
+from ganger.whatif.affected_jobs import JobDifference, OutcomeDifference
 from ganger.whatif.blocked_runs import BlockedNextRun
 from ganger.whatif.drain import DrainOutcome, TaintEviction
-from ganger.whatif.forking.outcomes import WhatIfPart
-from ganger.whatif.gangs_below_minimum import (
-    BelowMinimum,
-)
+from ganger.whatif.forking.outcomes import UnjudgedStart, WhatIfPart
+from ganger.whatif.gangs_below_minimum import BelowMinimum
 from ganger.whatif.gated_gangs import HeldOutcome
 from ganger.whatif.kueue_admissions import WorkloadOutcome
 from ganger.whatif.still_waiting import StillWaiting, WaitingForCause
 from ganger.whatif.submitted_jobs import DryRun, SubmittedJob
-
-
-class UnjudgedStart(WhatIfPart, frozen=True, kw_only=True):
-    """A group or single Pod that fits with the change, but may still be refused."""
-
-    entity: str
-    unread: tuple[str, ...]
-    """The kinds that were not read, and whose objects may refuse it."""
-    said: tuple[str, ...] = ()
-    """The reasons of its scheduler that ganger does not find even without the change."""
-    rule: str | UnsetType = UNSET
-    """The rule of its scheduler that the simulation has not kept, in words. Left out if there is none."""
 
 
 class MovedPod(WhatIfPart, frozen=True, kw_only=True):

@@ -11,6 +11,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Any, Final
 
 from msgspec import Raw, json
+from msgspec.structs import replace
 
 from ganger.domain.errors import BadRequest
 from ganger.domain.events import PodAdded
@@ -22,11 +23,7 @@ from ganger.domain.kube.wording import by_count
 from ganger.domain.objects import Pod
 from ganger.domain.state.budgets import DisruptionBudget, budget_status_from_expected_pods
 from ganger.domain.state.state import State
-from ganger.interpreting.workloads.jobs.owners import (
-    controller_reference,
-    is_daemon_or_mirror_pod,
-    owning_job_of,
-)
+from ganger.interpreting.workloads.jobs.owners import controller_reference, is_daemon_or_mirror_pod
 from ganger.interpreting.workloads.jobs.reader import is_active
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart
@@ -83,7 +80,7 @@ class Drain:
         self._needed = {
             key: _required_healthy_pods(fork, before, fork.state.budgets[key]) for key in concerned
         }
-        self._evicted: list[DrainedPod] = []
+        self._evicted: list[DrainedPod] = []  # their jobs are known only at the end
         self._below: dict[str, BelowMinimum] = {}
 
     def can_evict_now(self) -> bool:
@@ -104,24 +101,23 @@ class Drain:
                 again.append(
                     replacement_pod_event(manifest, pod.name, random_uid(), batch.now, group=pod.group)
                 )
-            job = f"PodGroup/{pod.group}" if pod.group else owning_job_of(metadata) or pod.subject
-            self._evicted.append(DrainedPod(pod=pod.key, job=job, node=str(pod.node), replaced=replaced))
+            self._evicted.append(DrainedPod(pod=pod.key, job="", node=str(pod.node), replaced=replaced))
         for added in again:
             batch.add_event(added, json.decode(added.object))
         cluster.append(batch.payloads, actor=USER)
         return True
 
-    def outcome(self, *, is_final: bool) -> DrainOutcome:
+    def outcome(self, job_of: Mapping[str, str], *, is_final: bool) -> DrainOutcome:
         """Return the drain's result. Raises BadRequest if the run is over but Pods are not evicted.
 
-        The error stands for `kubectl drain`, which would wait for ever.
+        The error stands for `kubectl drain`, which would wait for ever. `job_of` has the job of each Pod.
         """
         state = self._fork.state
         blocker = next(map(self._blocked_eviction_message, self._remaining_pods()), "")
         if blocker and is_final:
             raise BadRequest(blocker)
         return DrainOutcome(
-            evicted=tuple(self._evicted),
+            evicted=tuple(replace(each, job=job_of[f"Pod/{each.pod}"]) for each in self._evicted),
             ignored=self._ignored,
             below_minimum=tuple(each for _, each in sorted(self._below.items())),
             unfinished=blocker,

@@ -1,6 +1,6 @@
 """Gangs that another system gates: a simulation shows only whether there is room for them."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from itertools import islice
 from typing import Final
 
@@ -19,6 +19,8 @@ class HeldOutcome(WhatIfPart, frozen=True, kw_only=True):
     """A gang that another system keeps waiting, and whether it alone would fit at the end of each fork."""
 
     group: str
+    job: str = ""
+    """The job of the gang."""
     system: str
     """The system that keeps the gang waiting."""
     room_without: str
@@ -37,7 +39,7 @@ class HeldOutcome(WhatIfPart, frozen=True, kw_only=True):
 
 
 def gated_gang_outcomes(
-    without: Fork, changed: Fork, kueue: AdmissionComparison | None
+    without: Fork, changed: Fork, kueue: AdmissionComparison | None, job_of: Mapping[str, str]
 ) -> Iterator[HeldOutcome]:
     """Yield, for each gang gated in both forks, whether it would fit in each.
 
@@ -57,6 +59,7 @@ def gated_gang_outcomes(
         room, unknown = _fit_text_and_unknown_reason(changed, subject)
         outcome = HeldOutcome(
             group=subject,
+            job=job_of.get(subject, subject),
             system=gang.system.system,
             room_without=room_without,
             room=room,

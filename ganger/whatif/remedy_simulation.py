@@ -1,33 +1,35 @@
 """Simulates a remedy for an object: the cluster over time, without the change and with it."""
 
+from bisect import bisect_right
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from copy import deepcopy
-from typing import Any, Final
+from itertools import product
+from typing import Any, Final, Literal
 
 import msgspec
 
-from ganger.counterfactuals.goal import start_goal_for
+from ganger.counterfactuals.goal import StartGoal, start_goal_for
 from ganger.counterfactuals.would_help import waiting_entity
 from ganger.domain.errors import NotFound
 from ganger.domain.events.envelope import USER
-from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.phrase import Audience, always_visible
 from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.state import State
-from ganger.domain.state.totals import totals_of
+from ganger.domain.state.totals import Totals, totals_of
 from ganger.exporting.log_window import batch_boundary_after
-from ganger.history.timeline import ResourceInTime
+from ganger.history.timeline import ResourceInTime, resource_amounts_in
 from ganger.history.times.moments import Moment
 from ganger.history.times.present import present_time
 from ganger.interpreting.describing.figures.references import LogMoment, format_subject
 from ganger.interpreting.findings.edits import Configure, DeleteObject, Edit, PutObject
 from ganger.interpreting.findings.finding import Fix, Remedy
+from ganger.interpreting.workloads.lives.activity import PeriodActivity
 from ganger.trial.trial import Trial
+from ganger.whatif.forking.fork_jobs import ForkJobs, fold_jobs
 from ganger.whatif.forking.forks import attempt_schedule_of, create_forks, run_forks_in_lockstep
-from ganger.whatif.forking.job_timelines import JobCourse, StartInFork, TimelineRecorder
 from ganger.whatif.forking.outcomes import WhatIfPart
 from ganger.whatif.whatif import strip_version_fields
 from ganger.why.answer.explanation import HelpfulChange
@@ -44,10 +46,39 @@ _OBJECTS_PER_EVENT: Final = 2_000
 
 _SAMPLE_INTERVALS: Final = 240
 _NO_LOSS: Final = (0, 0, 0)
+_ACTIVITIES: Final = (("waits", PeriodActivity.WAITING), ("runs", PeriodActivity.RUNNING))
+
+
+class JobPeriod(WhatIfPart, frozen=True, kw_only=True):
+    """A wait or a run, as in a report. `end` is None if the period lasts to the end of the fork."""
+
+    state: Literal["waits", "runs"]
+    begin: str
+    end: str | None
+
+
+class JobCourse(WhatIfPart, frozen=True, kw_only=True):
+    """A job in one fork. Times before the fork do not count."""
+
+    periods: tuple[JobPeriod, ...]
+    waited_us: int
+    still_waits: bool
+    preempted_pods: int
+
+
+class StartInFork(WhatIfPart, frozen=True, kw_only=True):
+    """The start of an object in one fork."""
+
+    after_us: int
+    """The time from the beginning of the simulation to the start, in microseconds."""
+    pods: int
+    """How many of its Pods are on nodes then."""
+    pending_pods: int
+    """How many of its Pods still wait then."""
 
 
 class AffectedJob(WhatIfPart, frozen=True, kw_only=True):
-    """A gang or single Pod, without and with the change."""
+    """A job, without and with the change."""
 
     job: str
     without: JobCourse
@@ -179,19 +210,22 @@ class _RemedyForkComparison:
         entity = waiting_entity(state, kind, key)
         if entity is None:
             raise NotFound(f"{format_subject(subject)} is not waiting at position {state.position}")
-        self._job = entity.name
+        self._pods = [pod.key for pod in state.pending_pods_of(entity)]
         requested = {name for pod in state.pending_pods_of(entity) for name, _ in pod.spec.shape.requests}
         totals = totals_of(state)
         self._resource = min(
             requested & {*totals.resources, *totals.not_offered}, key=gpus_first_key, default=CPU
         )
-        goal = start_goal_for(state, kind, key)
-        self._without, self._changed = (TimelineRecorder(fork, goal) for fork in self._forks)
+        self._goal = start_goal_for(state, kind, key)
+        self._jobs = [ForkJobs(fork) for fork in self._forks]
+        self._starts: list[StartInFork | None] = [None, None]
+        self._totals: list[tuple[int, list[Totals]]] = []
 
     def run(self, change: HelpfulChange, edits: Sequence[Edit], stop: Callable[[], bool]) -> TriedHelp:
         """Apply `edits` to the second fork, run both forks, and return how their jobs fared."""
         changed = self._forks[1].cluster
-        deleted = Counter(_jobs_of_deleted_pods(changed.state, edits))
+        delete = dict.fromkeys(f"{edit.kind}/{edit.key}" for edit in edits if isinstance(edit, DeleteObject))
+        deleted_pods = [pod.subject for pod in changed.state.bound_pods() if pod.subject in delete]
         trial = Trial(changed, changed.state, changed.clock.now())
         trial.edit(deepcopy(edits))
         changed.append(trial.payloads, actor=USER)
@@ -200,46 +234,62 @@ class _RemedyForkComparison:
         )
         if not in_time:
             self._record_and_check_done()
+        fold_jobs(self._jobs)
+        without, with_remedy = self._jobs
+        now = changed.clock.now()
+        deleted = Counter(map(with_remedy.names.get, deleted_pods))
+        own = without.names.get(self._subject, self._subject)
         jobs = {
             job: AffectedJob(
                 job=job,
-                without=self._without.job_timeline(job),
-                changed=self._changed.job_timeline(job),
+                without=_course_of(job, without, now),
+                changed=_course_of(job, with_remedy, now),
                 deleted_pods=deleted[job],
             )
-            for job in sorted({self._job, *self._without.turns, *self._changed.turns})
+            for job in sorted({own, *without.rows, *with_remedy.rows})
         }
-        target_job = jobs.pop(self._job)
+        target_job = jobs.pop(own)
         others = sorted(jobs.values(), key=lambda job: job.loss)
         return TriedHelp(
             object=self._subject,
             change=change,
             fork=LogMoment(position=self._moment.position, time=rfc3339_micro(self._moment.now)),
-            until=rfc3339_micro(changed.clock.now()),
+            until=rfc3339_micro(now),
             complete=in_time and not self._is_event_limit_reached(),
-            start_without=self._without.start,
-            start_with=self._changed.start,
+            start_without=self._starts[0],
+            start_with=self._starts[1],
             own=target_job,
             gains=tuple(job for job in others if job.loss < _NO_LOSS),
             losses=tuple(job for job in reversed(others) if job.loss > _NO_LOSS),
             resource=self._resource,
-            moments=tuple(self._resource_samples(changed.clock.now())),
+            moments=tuple(self._resource_samples(now)),
             configuration=next((edit.document for edit in edits if isinstance(edit, Configure)), None),
-            delete=tuple(
-                dict.fromkeys(f"{edit.kind}/{edit.key}" for edit in edits if isinstance(edit, DeleteObject))
-            ),
+            delete=tuple(delete),
             apply=tuple(strip_version_fields(edit.manifest for edit in edits if isinstance(edit, PutObject))),
         )
 
     def _record_and_check_done(self) -> bool:
         """Record both forks; return True at the event limit, or if the job ended and they converged."""
-        self._without.record_state()
-        self._changed.record_state()
+        now = self._forks[0].clock.now()
+        self._totals.append((now, [totals_of(fork.state) for fork in self._forks]))
+        for index, fork in enumerate(self._forks):
+            if self._starts[index] is None and self._goal.is_reached(fork.state):
+                self._starts[index] = _start_in(fork.state, self._goal, now - self._moment.now)
         self._objects_recorded += sum(
             len(fork.state.pods) + len(fork.state.node_records) for fork in self._forks
         )
-        active = self._without.active
-        return self._is_event_limit_reached() or (self._job not in active and active == self._changed.active)
+        return self._is_event_limit_reached() or self._have_converged()
+
+    def _have_converged(self) -> bool:
+        """Return whether the waiting Pods have ended, and the same Pods wait and have nodes in both forks."""
+        pods = self._forks[0].state.pods
+        if any(key in pods and not pods[key].terminal for key in self._pods):
+            return False
+        without, changed = (
+            {key: pod.node is None for key, pod in fork.state.pods.items() if not pod.terminal}
+            for fork in self._forks
+        )
+        return without == changed
 
     def _is_event_limit_reached(self) -> bool:
         events = sum(fork.state.position - self._moment.position for fork in self._forks)
@@ -250,16 +300,31 @@ class _RemedyForkComparison:
         for time in sorted(
             {begin + (end - begin) * step // _SAMPLE_INTERVALS for step in range(_SAMPLE_INTERVALS + 1)}
         ):
-            yield ComparedMoment(
-                time=rfc3339_micro(time),
-                without=self._without.resources_at(time, self._resource),
-                changed=self._changed.resources_at(time, self._resource),
-            )
+            _, totals = self._totals[bisect_right(self._totals, time, key=lambda each: each[0]) - 1]
+            without, changed = (resource_amounts_in(each, [self._resource]) for each in totals)
+            yield ComparedMoment(time=rfc3339_micro(time), without=without, changed=changed)
 
 
-def _jobs_of_deleted_pods(state: State, edits: Sequence[Edit]) -> Iterator[str]:
-    """Yield the job of each running Pod that `edits` delete."""
-    for edit in edits:
-        pod = state.pods.get(edit.key) if isinstance(edit, DeleteObject) and edit.kind == POD.name else None
-        if pod is not None and pod.node is not None:
-            yield state.entity_name(pod)
+def _course_of(job: str, fork: ForkJobs, now: int) -> JobCourse:
+    periods: list[JobPeriod] = []
+    waited = 0
+    for row, (state, activity) in product(fork.rows[job], _ACTIVITIES):
+        for since, until in row.spans(activity):
+            if until is None or until > fork.begin:
+                begin, end = max(since, fork.begin), None if until is None else rfc3339_micro(until)
+                periods.append(JobPeriod(state=state, begin=rfc3339_micro(begin), end=end))
+                waited += (until or now) - begin if state == "waits" else 0
+    return JobCourse(
+        periods=tuple(sorted(periods, key=lambda each: each.begin)),
+        waited_us=waited,
+        still_waits=any(each.state == "waits" and each.end is None for each in periods),
+        preempted_pods=fork.victims[job],
+    )
+
+
+def _start_in(state: State, goal: StartGoal, after_us: int) -> StartInFork:
+    if goal.kind == "Pod":
+        return StartInFork(after_us=after_us, pods=1, pending_pods=0)
+    members = [state.members_of(leaf) for leaf in state.leaf_group_keys(goal.kind, goal.key)]
+    bound, pending = sum(len(each.bound) for each in members), sum(len(each.pending) for each in members)
+    return StartInFork(after_us=after_us, pods=bound, pending_pods=pending)

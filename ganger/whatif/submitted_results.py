@@ -12,9 +12,7 @@ from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.shown import ShownFinding
 from ganger.interpreting.workloads.jobs.job_view import JobView, root_group_of
-from ganger.whatif.forking.forks import (
-    Fork,
-)
+from ganger.whatif.forking.forks import Fork
 from ganger.whatif.kueue_cycles import case_in_fork, with_case_before_change
 from ganger.whatif.submissions import Submission
 from ganger.whatif.submitted_jobs import DryRun, SubmittedJob
@@ -37,9 +35,11 @@ def submission_result(
     if view.parts:  # the change can have replaced the job's groups
         entities.update(each.subject for each in case_in_fork(without, submission.ref).job.groups)
     root = None if case is None or case.record is None else root_group_of(case.state, case.record)
+    names = {job_of.get(each, each) for each in entities}
+    names.update(each for each in entities if not each.startswith("Pod/"))
     return replace(
         job,
-        listed_as=tuple(sorted({job_of.get(each, each) for each in entities} - {job.subject})),
+        listed_as=tuple(sorted(names - {job.subject})),
         root_group=UNSET if root is None else root.subject,
     )
 

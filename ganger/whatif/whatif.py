@@ -7,7 +7,7 @@ also stops if its client leaves, unless the copy is to be saved.
 """
 
 import time
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import count
 from typing import Any, Final
 
@@ -34,20 +34,17 @@ from ganger.store.skipped_damage import left_out_if_unreadable, skipped_events, 
 from ganger.whatif.affected_jobs import (
     OutcomeDifference,
     jobs_ended_for_good,
-    map_entities_to_jobs,
+    jobs_of,
     summarize_effects_by_job,
 )
-from ganger.whatif.answer import ChangedObject, UnjudgedStart, WhatIf, mark_uncertain_starts_unknown
+from ganger.whatif.answer import ChangedObject, WhatIf, mark_uncertain_starts_unknown
 from ganger.whatif.applied_gangs import doubts_by_namespace
 from ganger.whatif.blocked_runs import runs_blocked_by_change
 from ganger.whatif.drain import Drain, evictions_by_new_taints
+from ganger.whatif.forking.fork_jobs import RunKey, fold_jobs
 from ganger.whatif.forking.fork_policies import apply_policies
-from ganger.whatif.forking.forks import (
-    Fork,
-    create_forks,
-    save_fork,
-)
-from ganger.whatif.forking.outcomes import OutcomeTracker
+from ganger.whatif.forking.forks import Fork, create_forks, save_fork
+from ganger.whatif.forking.outcomes import ForkOutcomes
 from ganger.whatif.forking.scheduler_rules import confine_pods_to_node_pools
 from ganger.whatif.gangs_below_minimum import (
     count_succeeded_members,
@@ -129,7 +126,8 @@ def whatif(
     without, changed = forks = create_forks(parent, moment, 2, head=head.position)
     for fork in forks:
         count_succeeded_members(fork)
-    trackers = [OutcomeTracker(fork) for fork in forks]
+    results = [ForkOutcomes(fork) for fork in forks]
+    folds = [each.jobs for each in results]
     start, outcomes = without.clock.now(), list(change(changed.cluster))
     of_nodes, daemons = nodes.apply_to_cluster(changed.cluster)
     outcomes += of_nodes
@@ -146,15 +144,13 @@ def whatif(
     apply_policies(forks, nodes.drain, configured=changed if is_configured else None)
     until = None if span_us is None else start + span_us
 
-    for tracker in trackers:
-        tracker.replays_requests = True
     complete, recorded, damage = Simulation(parent, forks, drain, is_past_deadline).run(head, until)
-    drained = drain.outcome(is_final=complete and until is None and damage is None) if nodes.drain else None
-    compared = sorted(
-        (trackers[0].waiting_or_touched_entities() | trackers[1].waiting_or_touched_entities()) - daemons
-    )
-    differences = list(_outcome_differences(dict.fromkeys(compared), *trackers))
-    superseded = [each for each in trackers[1].superseded if each[0] not in daemons]
+    fold_jobs(folds, ignored=daemons)
+    job_of = folds[0].names | folds[1].names
+    is_final = complete and until is None and damage is None
+    drained = drain.outcome(job_of, is_final=is_final) if nodes.drain else None
+    compared = sorted({entity for fold in folds for entity in fold.jobs if entity.subject not in daemons})
+    differences = list(_outcome_differences(compared, *results))
     if save is not None:
         save_fork(changed, save)
     if kueue and recorded:
@@ -168,7 +164,6 @@ def whatif(
         late=is_past_deadline,
     )
     unaffected = waiting.waiting_subjects_except({each.entity for each in differences if not each.superseded})
-    job_of = map_entities_to_jobs({*compared, *unaffected}, forks)
     ended = jobs_ended_for_good(differences, evicted := drained.evicted if drained else (), without)
     assumed = _assumptions(outcomes, differences, forks, has_later_admissions=bool(kueue and recorded))
     objects = tuple(map(_changed_object, outcomes))
@@ -180,20 +175,18 @@ def whatif(
         changes=tuple(f"{each.subject} {each.change}" for each in objects),
         changed_objects=objects,
         recorded=recorded,
-        compared=len(compared) + len(superseded),
+        compared=len(compared),
         differences=tuple(differences),
         below_minimum=tuple(gangs_dropped_below_minimum(without.state, changed.state)),
         taint_evictions=evictions,
-        held=tuple(gated_gang_outcomes(without, changed, kueue)),
+        held=tuple(gated_gang_outcomes(without, changed, kueue, job_of)),
         admissions=tuple(kueue.workload_outcomes(complete=complete)) if kueue else (),
         still_waiting=tuple(map(waiting.verdict_and_cause_of, unaffected[:_MOST_WAITING])),
-        not_judged=tuple(_uncertain_starts(trackers[1])),
+        not_judged=tuple(filter(None, map(results[1].doubt_about, compared))),
         unread_pods=_has_unread_namespaces(without.state),
-        jobs=tuple(summarize_effects_by_job(differences, job_of, evicted, waiting, ended)),
+        jobs=tuple(summarize_effects_by_job(differences, folds, evicted, waiting, ended)),
         ended_for_good=tuple(sorted(set(ended.values()))),
-        compared_jobs=len(
-            {job_of[each] for each in compared} | {(job_of[each], taken) for each, taken in superseded}
-        ),
+        compared_jobs=len({job for entity in compared for job in jobs_of(entity, folds)}),
         waiting_by_cause=tuple(waiting.group_by_cause(unaffected, job_of)),
         drain=drained,
         not_watched=(without.state.observed is not None and describe_gaps_at(parent, start)) or UNSET,
@@ -317,16 +310,6 @@ def _moment_of_fork(parent: ClusterView, head: LogHead, at: moments.Moment | Non
     return moment
 
 
-def _uncertain_starts(changed: OutcomeTracker) -> Iterator[UnjudgedStart]:
-    for entity in sorted(changed.waiting_or_touched_entities()):
-        if unread := changed.unread_kinds_for(entity):
-            yield UnjudgedStart(entity=entity, unread=unread)
-        elif said := changed.unmodelled_reasons_for(entity):
-            yield UnjudgedStart(entity=entity, unread=(), said=said)
-        elif rule := changed.broken_rule_for(entity):
-            yield UnjudgedStart(entity=entity, unread=(), rule=rule)
-
-
 def strip_version_fields(manifests: Iterable[Mapping[str, Any]]) -> list[dict[str, Any]]:
     """Return `manifests` without `resourceVersion` and `uid`.
 
@@ -358,13 +341,11 @@ def _changed_object(outcome: RequestOutcome) -> ChangedObject:
 
 
 def _outcome_differences(
-    entities: Collection[str], without: OutcomeTracker, changed: OutcomeTracker
+    entities: Iterable[RunKey], without: ForkOutcomes, changed: ForkOutcomes
 ) -> Iterator[OutcomeDifference]:
-    for entity, taken in sorted(without.superseded.keys() | changed.superseded.keys()):
-        left, right = without.superseded.get((entity, taken)), changed.superseded.get((entity, taken))
-        if left != right and entity in entities:
-            yield OutcomeDifference(entity=entity, without=left, changed=right, superseded=taken)
-    for entity in entities:
+    for entity in sorted(entities, key=lambda each: not each.superseded):
         left, right = without.outcome_of(entity), changed.outcome_of(entity)
         if left != right:
-            yield OutcomeDifference(entity=entity, without=left, changed=right)
+            yield OutcomeDifference(
+                entity=entity.subject, without=left, changed=right, superseded=entity.superseded or UNSET
+            )

@@ -58,6 +58,24 @@ def test_whatif_route_compares_outcomes_with_and_without_the_remedy(api: Api, at
     assert api.served.cluster.log.head() == head
 
 
+def test_a_simulation_names_jobs_and_times_their_waits_as_the_report(api: Api) -> None:
+    def gang(name: str) -> None:
+        owner = {"apiVersion": "batch/v1", "kind": "Job", "name": name, "uid": name, "controller": True}
+        member = pod(name, gpu=8, group=name, annotations={"ganger.dev/run-seconds": "600"})
+        member["metadata"]["ownerReferences"] = [owner]
+        api.post(GROUPS, group(name, min_count=1))
+        api.post(PODS, member)
+        Worker(api.served.requests.cluster).advance(api.clock, api.clock.now() + 60 * SECOND)
+
+    api.post(NODES, node("n1", gpu=8))
+    gang("first")
+    gang("train")
+    tried = api.get(f"{GANGER_V1}{GANG}/whatif?change=raisePriority")
+    assert (tried["own"]["job"], tried["losses"][0]["job"]) == ("Job/default/train", "Job/default/first")
+    assert [each["state"] for each in tried["own"]["without"]["periods"]] == ["waits", "runs"]
+    assert tried["own"]["without"]["waitedUs"] == 480 * SECOND
+
+
 @pytest.mark.slow
 def test_each_remedy_links_to_a_page_with_its_simulated_effects(api: Api, at: int) -> None:
     pages = _whatif_pages(api, f"/ui{GANG}?at={at}")

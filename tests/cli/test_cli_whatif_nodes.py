@@ -107,7 +107,7 @@ def test_drain_reports_a_gang_falling_below_its_min_count(ganger, dump):
     told = ganger(*ask, "--drain", "node/a").out
     assert "1 starts on c" in told
     assert "PodGroup default/g would fall below its minimum (minCount 2), with 1 of 2 members left" in told
-    job = jobs_in(ganger(*ask, "--drain", "a", "--cordon", "c", "-o", "json"))["PodGroup/default/g"]
+    job = jobs_in(ganger(*ask, "--drain", "a", "--cordon", "c", "-o", "json"))["Job/default/g"]
     assert (job["effect"], job["waiting"]) == ("waits", 1)
 
 

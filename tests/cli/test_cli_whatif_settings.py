@@ -50,7 +50,10 @@ def test_require_start_judges_only_the_job_beside_a_configuration(folder: Path, 
 
 def test_the_largest_shift_of_a_start_comes_first(three_in_turn: MemoryCluster, ganger: Ganger) -> None:
     result = ganger(*MORE_NODES)
-    assert "let Pod default/c and Pod default/b start up to 1h38m earlier\n" in result.out
+    assert (
+        "let Pod default/c and Pod default/b start up to 1h38m earlier and move them to other nodes\n"
+        in result.unwrapped
+    )
     rows = [line.split()[:3] for line in result.out.splitlines() if line.startswith("Pod/")]
     assert rows == [["Pod/default/c", "1h38m", "earlier"], ["Pod/default/b", "59m", "earlier"]]
     with serving(three_in_turn) as url:
@@ -62,7 +65,7 @@ def test_another_order_shows_which_job_gains_and_which_pays(
 ) -> None:
     file = _write_configuration(ganger={"policy": "gpu", "order": "smallest", "holdAfter": "10h"})
     question = "whatif", "--at", "1", "--config", file
-    assert "let Pod default/c start 40m earlier and delay Pod default/b by 10m" in ganger(*question).unwrapped
+    assert "delay Pod default/b by 10m and let Pod default/c start 40m earlier" in ganger(*question).unwrapped
     jobs = json.loads(ganger(*question, "-o", "json").out)["jobs"]
     assert [(job["job"], job["effect"], job["startShiftUs"]) for job in jobs] == [
         ("Pod/default/b", "differs", 600 * SECOND),

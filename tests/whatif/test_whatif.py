@@ -448,3 +448,4 @@ def test_two_gangs_with_one_name_are_compared_apart(sqlite_store: Store) -> None
         (False, -600 * SECOND),
         (True, None),
     ]
+    assert [job.effects for job in found.jobs] == [("earlier", "moves"), ("starts",)]

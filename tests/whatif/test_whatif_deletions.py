@@ -49,7 +49,7 @@ def test_deleting_a_namespace_stops_all_its_jobs(whatif):
     }
 
 
-def test_deleting_a_namespace_lists_pod_group_shared_by_two_jobs_once(whatif):
+def test_deleting_a_namespace_lists_each_job_of_a_shared_pod_group(whatif):
     jobs = [job(spec_of(), 1, name=name) for name in "ab"]
     pods = [pod(f"{each['metadata']['name']}-0", each) for each in jobs]
     for each in pods:
@@ -62,7 +62,9 @@ def test_deleting_a_namespace_lists_pod_group_shared_by_two_jobs_once(whatif):
         *pods,
     ]
     told = json.loads(whatif(objects, "--delete", "ns/team", "-o", "json").out)
-    assert [(each["job"], each["effect"]) for each in told["jobs"]] == [("PodGroup/team/both", "stops")]
+    assert [(each["job"], each["effect"], each["entities"]) for each in told["jobs"]] == [
+        (f"Job/team/{name}", "stops", ["PodGroup/team/both"]) for name in "ab"
+    ]
 
 
 def test_deleting_an_unknown_job_exits_2_and_suggests_similar_names(whatif):

@@ -96,7 +96,10 @@ def _preempted(store: Store, victim: Manifest, *listed: Manifest) -> Record:
 
 def test_extra_node_prevents_the_recorded_preemption(sqlite_store: Store) -> None:
     text = _preempted(sqlite_store, ETL).text(_add_node)
-    assert "let Pod default/boss start 5s earlier and save Job default/job from preemption" in text
+    assert (
+        "let Pod default/boss start 5s earlier, move it to other nodes and save Job default/job from" in text
+    )
+    assert "save Job default/job from preemption" in text
     assert "boss Scheduled after 5s, on n1 Scheduled immediately, on extra" in text
     wrapped_row = "Job/default/job 1 Pod Deleted, 1 preempted by Pod/default/boss 1 Pod Scheduled, on n1"
     assert wrapped_row in text
@@ -217,7 +220,8 @@ def test_job_that_starts_late_in_fork_is_deleted_only_after_it_ends(
     night.at(100, node("n2"))
     assert night.fork(_drop_node, 119)["a"] == "Running"
     assert night.fork(_drop_node, 120) == night.fork(_no_change, 30) == {}
-    assert "would delay PodGroup default/g by" in night.text(_drop_node)
+    name = "CompositePodGroup default/c" if job[-1]["kind"] == "CompositePodGroup" else "PodGroup default/g"
+    assert f"would delay {name} by" in night.text(_drop_node)
 
 
 def test_a_group_can_be_created_again_while_the_fork_still_has_it(sqlite_store: Store) -> None:

@@ -1,9 +1,8 @@
 """The effects of a change as text: the affected jobs, without and with the change."""
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from msgspec import UnsetType
 from msgspec.structs import replace
 from rich.text import Text
 
@@ -13,15 +12,15 @@ from ganger.cli.text.lines import FAINT, LABEL, Cell, TextLines, join_truncated
 from ganger.cli.text.submitted_jobs import add_submitted_jobs, group_by_answer, overall_verdict_text
 from ganger.cli.text.tables import add_table
 from ganger.cli.text.whatif_headline import (
+    MOST_NAMED,
     cause_of_stop,
     caveat_for,
     describe_effects,
     effects_headline,
-    is_mainly_shifted,
 )
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339, truncate_to_seconds
-from ganger.domain.kube.wording import by_count
+from ganger.domain.kube.wording import by_count, count_noun
 from ganger.domain.objects import COMPOSITE, POD_GROUP
 from ganger.interpreting.describing.figures.references import format_subject
 from ganger.interpreting.describing.figures.verdicts import VerdictKind
@@ -34,7 +33,7 @@ from ganger.whatif.affected_jobs import (
 )
 from ganger.whatif.answer import ComparedWithLog, WhatIf
 from ganger.whatif.drain import DrainOutcome, TaintEviction
-from ganger.whatif.forking.outcomes import CANNOT_TELL, EntityOutcome
+from ganger.whatif.forking.outcomes import CANNOT_TELL, EntityOutcome, UnjudgedStart
 from ganger.whatif.gangs_below_minimum import BelowMinimum
 from ganger.whatif.gated_gangs import HeldOutcome
 from ganger.whatif.kueue_admissions import WorkloadOutcome
@@ -115,7 +114,7 @@ def _add_count_of_waiting_jobs(page: TextLines, result: WhatIf) -> None:
     submitted = {name for job in result.submitted for name in job.names}
     jobs = {job for cause in result.waiting_by_cause for job in cause.jobs} - submitted
     if count := len(jobs or result.still_waiting):
-        others, them = _count_with_noun(count, "other job"), by_count(count, "it", "them")
+        others, them = count_noun(count, "other job"), by_count(count, "it", "them")
         page.add_line(f"{others} would still be waiting (--all-waiting lists {them})", hang=4)
 
 
@@ -163,7 +162,7 @@ def _next_run_sentences(result: WhatIf) -> Iterator[str]:
         else:
             yield f"The next run of {names} could not start: {because}"
     if rest := sum(len(jobs) for _, jobs in causes[_MAX_NEXT_RUN_LINES:]):
-        yield f"{_count_with_noun(rest, 'more job')} could not start again (-o json lists all)"
+        yield f"{count_noun(rest, 'more job')} could not start again (-o json lists all)"
     yield from (each.removesuffix(".") for each in result.untested_next_runs)
 
 
@@ -198,11 +197,7 @@ def _still_waiting_lines(result: WhatIf, *, every: bool) -> Iterator[str]:
         if every:
             yield from (f"  {job}" for job in others)
     if rest := {job for cause in causes[len(shown) :] for job in cause.jobs}:
-        yield f"{_count_with_noun(len(rest), 'more job')} with other causes (--all-waiting lists them)"
-
-
-def _count_with_noun(number: int, noun: str) -> str:
-    return f"{number} {by_count(number, noun, f'{noun}s')}"
+        yield f"{count_noun(len(rest), 'more job')} with other causes (--all-waiting lists them)"
 
 
 def _drained_job_row(job: JobDifference) -> list[Cell]:
@@ -214,13 +209,14 @@ def _drained_job_row(job: JobDifference) -> list[Cell]:
         (job.lost, f"{by_count(job.lost, 'is', 'are')} not recreated"),
     )
     then = ", ".join(f"{number} {what}" for number, what in parts if number)
-    return [job.job, _count_with_noun(job.evicted, "Pod"), then]
+    return [job.job, count_noun(job.evicted, "Pod"), then]
 
 
 def _drain_notes(drain: DrainOutcome, found: WhatIf) -> Iterator[str]:
     if drain.unfinished:
         yield f"At the end of the simulation: {drain.unfinished}"
-    reported = {each.group for each in found.below_minimum} | {each.job for each in found.jobs if each.lost}
+    reported = {each.group for each in found.below_minimum}
+    reported.update(entity for job in found.jobs if job.lost for entity in job.entities)
     for gang in drain.below_minimum:
         if gang.group not in reported:
             yield f"{_describe_gang_below_minimum(gang)}. This lasts until its new Pods run"
@@ -228,7 +224,7 @@ def _drain_notes(drain: DrainOutcome, found: WhatIf) -> Iterator[str]:
         verb = by_count(len(lost), "has", "have")
         yield f"kubectl drain needs --force, because {join_truncated(lost, what='Pods')} {verb} no controller"
     if drain.ignored:
-        yield f"The drain would leave {_count_with_noun(drain.ignored, 'DaemonSet or mirror Pod')} in place"
+        yield f"The drain would leave {count_noun(drain.ignored, 'DaemonSet or mirror Pod')} in place"
     if drain.unread_budgets and drain.evicted:
         yield "No PodDisruptionBudget was read. If there are any, they can stop the drain"
 
@@ -243,8 +239,6 @@ def _simulated_outcome_rows(jobs: Sequence[SubmittedJob], result: WhatIf) -> Ite
             yield "Kueue", f"it would wait for quota{caveat_for([job])}"
     names = {name for job in jobs for name in job.names}
     entities = names.union(*(each.entities for each in result.jobs if each.job in names))
-    # A Pod that has joined a group counts there.
-    entities -= {job.subject for job in jobs if any(each.startswith(POD_GROUP) for each in job.listed_as)}
     outcomes = [each.changed for each in result.differences if each.entity in entities and each.changed]
     # As for a Pod that is refused.
     outcomes = [each for each in outcomes if each.verdict != VerdictKind.DELETED]
@@ -264,7 +258,7 @@ def _describe_incomplete_placement(outcomes: Sequence[EntityOutcome]) -> str:
 
 
 def _describe_reserved_quota(outcome: WorkloadOutcome) -> str:
-    pods = _count_with_noun(sum(outcome.counts.values()), "Pod")
+    pods = count_noun(sum(outcome.counts.values()), "Pod")
     flavors = join_truncated(sorted({name for each in outcome.flavors.values() for name in each.values()}))
     return f"quota{flavors and f' of {flavors}'} in ClusterQueue {outcome.cluster_queue} for {pods}"
 
@@ -294,20 +288,22 @@ def _unknown_outcome_notes(result: WhatIf, *, quoting: bool) -> Iterator[str]:
     if result.unread_pods and not is_only_about_submitted:
         yield "No Pods of other namespaces were read. If there are any, the nodes have less free capacity"
     if refused := [each for each in result.not_judged if each.said]:
-        entities = join_truncated(each.entity for each in refused)
         reasons = join_truncated(dict.fromkeys(reason for each in refused for reason in each.said))
         says = f"says: {reasons}" if quoting else "has reasons that ganger does not find"
-        yield f"Cannot tell whether {entities} would start. The scheduler {says}"
+        yield f"Cannot tell whether {_name_jobs(refused)} would start. The scheduler {says}"
     for rule in dict.fromkeys(each.rule for each in result.not_judged if each.rule):
-        entities = join_truncated(each.entity for each in result.not_judged if each.rule == rule)
-        yield f"Cannot tell whether {entities} would start: {rule}"
+        jobs = _name_jobs(each for each in result.not_judged if each.rule == rule)
+        yield f"Cannot tell whether {jobs} would start: {rule}"
     if unread := [each for each in result.not_judged if each.unread]:
-        entities = join_truncated(each.entity for each in unread)
         kinds = (kind_named(name) for each in unread for name in each.unread)
         yield (
-            f"Cannot tell whether {entities} would get volumes or devices. "
+            f"Cannot tell whether {_name_jobs(unread)} would get volumes or devices. "
             f"{kubectl_get_advice_sentence(kinds)}"
         )
+
+
+def _name_jobs(starts: Iterable[UnjudgedStart]) -> str:
+    return join_truncated(dict.fromkeys(each.job or each.entity for each in starts))
 
 
 def _describe_simulated_period(result: WhatIf) -> str:
@@ -326,9 +322,7 @@ def _log_comparison_rows(recorded: ComparedWithLog | None) -> Iterator[tuple[str
         return
     if recorded.requests:
         until = truncate_to_seconds(recorded.until.time)
-        dropped = (
-            f", except for {_count_with_noun(recorded.dropped, 'step')} that the change makes impossible"
-        )
+        dropped = f", except for {count_noun(recorded.dropped, 'step')} that the change makes impossible"
         later = f"objects are created, changed and deleted as they really were until {until}"
         yield "Assumed", later + (dropped if recorded.dropped else "")
     if recorded.without_end:
@@ -345,26 +339,21 @@ def _log_comparison_rows(recorded: ComparedWithLog | None) -> Iterator[tuple[str
 
 def _add_affected_jobs_table(page: TextLines, result: WhatIf) -> None:
     """Add a row for each affected job that is not drained. The largest shift of a start comes first."""
-    job_of = {(entity, job.superseded): job for job in result.jobs for entity in job.entities}
-    shifted = [job for job in largest_shift_first(result.jobs) if notable_shift_us(job) and not job.evicted]
-    shifts = {_row_name(job.job, job.superseded): describe_start_shift(job) for job in shifted}
-    by_job: dict[str, list[OutcomeDifference]] = {name: [] for name in shifts}
-    for each in result.differences:
-        job = job_of.get((each.entity, each.superseded))
-        if job is None or not job.evicted:
-            by_job.setdefault(_row_name(job.job if job else each.entity, each.superseded), []).append(each)
-    if not by_job:
-        return
-    cells = {name: _compared_outcome_cells(name, differences) for name, differences in by_job.items()}
-    rows: list[list[Cell]]
-    is_in_headline = len(shifted) == 1 and is_mainly_shifted(shifted[0])
-    if shifts and not is_in_headline:
-        rows = [[name, shifts.get(name, ""), *outcomes] for name, outcomes in cells.items()]
-        add_table(page, ("OBJECT", "STARTS", "WITHOUT CHANGE", "WITH CHANGE"), rows, align="<<~~", indent=0)
-    else:
-        rows = [[name, *outcomes] for name, outcomes in cells.items()]
-        add_table(page, ("OBJECT", "WITHOUT CHANGE", "WITH CHANGE"), rows, align="<~~", indent=0)
-    page.add_blank_line()
+    jobs = largest_shift_first(job for job in result.jobs if not job.evicted)
+    differences = {(each.entity, each.superseded): each for each in result.differences}
+    shifts = sum(notable_shift_us(job) != 0 for job in jobs)
+    is_in_headline = shifts == 1 and len(jobs) <= MOST_NAMED
+    shift_column = ["STARTS"] if shifts and not is_in_headline else []
+    rows: list[list[Cell]] = []
+    for job in jobs:
+        keys = ((entity, job.superseded) for entity in job.entities)
+        if of_job := [differences[key] for key in keys if key in differences]:
+            shift = [describe_start_shift(job)] if shift_column else []
+            rows.append([_row_name(job), *shift, *_compared_outcome_cells(job.job, of_job)])
+    if rows:
+        titles = ("OBJECT", *shift_column, "WITHOUT CHANGE", "WITH CHANGE")
+        add_table(page, titles, rows, align="<<~~" if shift_column else "<~~", indent=0)
+        page.add_blank_line()
 
 
 def describe_start_shift(job: JobDifference) -> str:
@@ -375,14 +364,15 @@ def describe_start_shift(job: JobDifference) -> str:
     return f"{format_two_units(abs(shift))} {'earlier' if shift < 0 else 'later'}"
 
 
-def _row_name(subject: str, superseded: str | UnsetType) -> str:
-    return f"{subject} (before {rfc3339(parse_rfc3339(superseded))})" if superseded else subject
+def _row_name(job: JobDifference) -> str:
+    return f"{job.job} (before {rfc3339(parse_rfc3339(job.superseded))})" if job.superseded else job.job
 
 
 def _compared_outcome_cells(job: str, differences: Sequence[OutcomeDifference]) -> tuple[Cell, Cell]:
     """Return the outcome of a job without and with the change."""
-    if len(differences) == 1 and _row_name(differences[0].entity, differences[0].superseded) == job:
-        return _outcome_cell(differences[0].without), _outcome_cell(differences[0].changed)
+    first, *others = differences
+    if not others and (first.entity.startswith(POD_GROUP) or first.entity == job):
+        return _outcome_cell(first.without), _outcome_cell(first.changed)
     return (
         _pod_outcomes_cell([each.without for each in differences]),
         _pod_outcomes_cell([each.changed for each in differences]),
@@ -395,7 +385,7 @@ def _pod_outcomes_cell(courses: Sequence[EntityOutcome | None]) -> Cell:
     if not existing:
         return ("no such Pods", FAINT)
     verdicts = Counter(each.verdict for each in existing for _ in range(each.pods or 1))
-    parts = [f"{_count_with_noun(number, 'Pod')} {verdict}" for verdict, number in sorted(verdicts.items())]
+    parts = [f"{count_noun(number, 'Pod')} {verdict}" for verdict, number in sorted(verdicts.items())]
     together = _merge_outcomes(existing)
     style = STATUS_COLOURS.get(together.verdict, "") if len(verdicts) == 1 else ""
     return ", ".join((*parts, *_node_and_eviction_clauses(together))), style
@@ -428,7 +418,9 @@ def _node_and_eviction_clauses(course: EntityOutcome) -> Iterator[str]:
     if course.nodes:
         yield f"on {join_truncated(dict.fromkeys(course.nodes.values()), what='nodes')}"
     if course.evicted:
-        preemptors = join_truncated(dict.fromkeys(each.preemptor for each in course.evicted))
+        preemptors = join_truncated(
+            dict.fromkeys(each.preemptor_job or each.preemptor for each in course.evicted)
+        )
         how = "released for" if all(each.released for each in course.evicted) else "preempted by"
         yield f"{len(course.evicted)} {how} {preemptors}"
     if ended := [each.node for each in course.orphaned if each.ended is not None]:
@@ -462,7 +454,7 @@ def _describe_taint_eviction(eviction: TaintEviction) -> str:
 
 def _describe_gated_gang(gang: HeldOutcome) -> str:
     """Describe whether a gang that another system, such as Kueue, keeps waiting would fit on the nodes."""
-    group = format_subject(gang.group)
+    group = format_subject(gang.job or gang.group)
     without = gang.room_without or ("ganger cannot tell" if gang.unknown_without else "it would not fit")
     waits = f"{gang.system}, which is not simulated, keeps {group} waiting"
     if gang.unknown and gang.affected:

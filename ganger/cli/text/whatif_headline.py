@@ -16,7 +16,7 @@ from ganger.whatif.kueue_admissions import WorkloadOutcome
 from ganger.whatif.overall_result import effects_on_other_jobs
 from ganger.whatif.submitted_jobs import SubmittedJob
 
-_MOST_NAMED: Final = 2
+MOST_NAMED: Final = 2
 """More jobs or objects than this are counted instead of named."""
 
 _UNLESS_DOUBTS: Final = ", as far as ganger could check"
@@ -33,13 +33,16 @@ _ACTIONS: Final = {
 _STARTS: Final = "let {} start"
 _MAY_AFFECT: Final = "possibly affect {}"
 _PHRASES: Final = {
-    "starts": _STARTS,
-    "spared": "save {} from preemption",
-    "moves": "move {} to other nodes",
-    "waits": "make {} wait",
+    "preempted": "preempt Pods of {}",
     "stops": "stop Pods of {}",
+    "waits": "make {} wait",
     "unknown": _MAY_AFFECT,
+    "spared": "save {} from preemption",
+    "starts": _STARTS,
+    "moves": "move {} to other nodes",
 }
+_PHRASES_FOR_POD: Final = {"preempted": "preempt {}", "stops": "stop {}"}
+_LOSSES: Final = ("preempted", "stops", "waits")
 _AFTER_DRAIN: Final = {
     "waits": "wait",
     "stops": "lose Pods for good",
@@ -53,6 +56,7 @@ class _Effect(NamedTuple):
 
     phrase: str
     job: str
+    is_loss: bool
 
 
 def summary_line(found: WhatIf) -> str:
@@ -79,7 +83,7 @@ def effects_headline(result: WhatIf) -> str:
         )
     elif waiting := [_name_of(job) for job in result.jobs if _waits_either_way(job, result)]:
         noun = "other job" if result.submitted else "job"
-        jobs = _titles(waiting) if len(waiting) <= _MOST_NAMED else count_noun(len(waiting), "job")
+        jobs = _titles(waiting) if len(waiting) <= MOST_NAMED else count_noun(len(waiting), "job")
         sentences.append(f"{change} would not start or stop any {noun}")
         sentences.append(f"{jobs} would wait either way")
     elif all(job.starts for job in result.submitted):
@@ -105,18 +109,25 @@ def describe_effects(result: WhatIf) -> str:
     effects = [*_effects_on_current_jobs(result)]
     deleted = {subject for subject, action in _actions(result.changed_objects) if action == _DELETING}
     effects = [each for each in effects if each.job not in deleted] or effects
-    effects += (_Effect("keep {} from starting again", run.job) for run in result.next_runs)
+    effects += (_Effect("keep {} from starting again", run.job, is_loss=True) for run in result.next_runs)
     jobs = {job.job for job in drained} | {each.job for each in effects}
-    is_named = len(jobs) <= _MOST_NAMED
+    is_named = len(jobs) <= MOST_NAMED
     clauses = [_describe_interruptions(drained, is_named=is_named)] if drained else []
     if evicted := {pod for each in result.taint_evictions for pod in each.pods}:
         clauses.append(f"evict {count_noun(len(evicted), 'Pod')}")
     by_phrase: dict[str, list[str]] = {}
-    for phrase, job in effects:
-        by_phrase.setdefault(phrase, []).append(job)
+    for each in sorted(effects, key=lambda each: not each.is_loss):
+        by_phrase.setdefault(each.phrase, []).append(each.job)
     noun = "other job" if drained or result.submitted else "job"
+    previous: set[str] = set()
     for phrase, some in by_phrase.items():
-        clauses.append(phrase.format(_titles(some) if is_named else count_noun(len(some), noun)))
+        if not is_named:
+            clauses.append(phrase.format(count_noun(len(some), noun)))
+        else:
+            clauses.append(
+                phrase.format(by_count(len(some), "it", "them") if set(some) == previous else _titles(some))
+            )
+        previous = set(some)
     return ", and would ".join(clauses) if drained else _join_with_and(clauses)
 
 
@@ -136,15 +147,15 @@ def _describe_change(changes: Iterable[ChangedObject]) -> str:
     subjects = dict(_actions(changes))
     actions, kinds = set(subjects.values()), {each.partition("/")[0] for each in subjects}
     action = actions.pop() if len(actions) == 1 else None
-    if action is None or (len(subjects) > _MOST_NAMED and len(kinds) > 1):
+    if action is None or (len(subjects) > MOST_NAMED and len(kinds) > 1):
         return "The change"
     if kinds == {NODE.name}:
         if action == _ACTIONS["created"]:
             return f"Adding {count_noun(len(subjects), 'node')}"
-        if len(subjects) <= _MOST_NAMED:
+        if len(subjects) <= MOST_NAMED:
             names = " and ".join(each.partition("/")[2] for each in subjects)
             return f"{action} {by_count(len(subjects), 'node', 'nodes')} {names}"
-    if len(subjects) > _MOST_NAMED:
+    if len(subjects) > MOST_NAMED:
         return f"{action} {len(subjects)} {plural(kinds.pop())}"
     return f"{action} {_titles(subjects)}"
 
@@ -167,46 +178,53 @@ def _describe_interruptions(drained: Sequence[JobDifference], *, is_named: bool)
 
 
 def _effects_on_current_jobs(result: WhatIf) -> Iterator[_Effect]:
-    """Yield one effect for each affected job that is not drained.
-
-    Kueue's decision stands for a job's effect, unless the job is drained or only starts at another time.
-    """
-    shifted = largest_shift_first(filter(is_mainly_shifted, result.jobs))
-    for is_earlier in dict.fromkeys(notable_shift_us(job) < 0 for job in shifted):
-        yield from _shifts([job for job in shifted if (notable_shift_us(job) < 0) == is_earlier])
-    others = [job for job in result.jobs if not (job.evicted or is_mainly_shifted(job))]
+    """Yield all effects on the jobs that are not drained. Kueue's decision stands for all but a shift."""
+    jobs = largest_shift_first(job for job in result.jobs if not job.evicted)
+    yield from _shifts([job for job in jobs if notable_shift_us(job) > 0])
+    yield from _shifts([job for job in jobs if notable_shift_us(job) < 0])
     for admission in result.admissions:
         own = [job for job in result.jobs if _is_workload_of(admission, job)]
-        if all(job in others for job in own):
-            others = [job for job in others if job not in own]
-            yield _Effect(_admission_phrase(admission), admission.job or f"Workload/{admission.workload}")
-    others = [job for job in others if not _waits_either_way(job, result)]
-    yield from (_Effect(_job_phrase(job, result), _name_of(job)) for job in others)
-    yield from (_Effect(_gated_gang_phrase(gang), gang.group) for gang in result.held if gang.affected)
+        is_only_shifted = any(notable_shift_us(job) and job.effect in ("moves", "differs") for job in own)
+        if not is_only_shifted and all(job in jobs for job in own):
+            jobs = [job for job in jobs if job not in own]
+            name = admission.job or f"Workload/{admission.workload}"
+            is_loss = bool(admission.evicted) or admission.reserved is False
+            yield _Effect(_admission_phrase(admission), name, is_loss)
+    for job in jobs:
+        for effect in job.effects or (job.effect,):  # an older server sends only one
+            if phrase := _job_phrase(job, effect, result):
+                yield _Effect(phrase, _name_of(job), effect in _LOSSES)
+    for gang in (each for each in result.held if each.affected):
+        yield _Effect(_gated_gang_phrase(gang), gang.job or gang.group, is_loss=bool(gang.room_without))
 
 
 def _shifts(jobs: Sequence[JobDifference]) -> Iterator[_Effect]:
     """Yield the effects on `jobs`, whose starts shift in one direction. The first shifts most."""
-    shift = notable_shift_us(jobs[0])
+    shift = notable_shift_us(jobs[0]) if jobs else 0
     span = ("up to " if len(jobs) > 1 else "") + format_two_units(abs(shift))
     phrase = f"let {{}} start {span} earlier" if shift < 0 else f"delay {{}} by {span}"
-    return (_Effect(phrase, _name_of(job)) for job in jobs)
+    return (_Effect(phrase, _name_of(job), is_loss=shift > 0) for job in jobs)
 
 
 def _name_of(job: JobDifference) -> str:
     return f"an earlier {job.job}" if job.superseded else job.job
 
 
-def _job_phrase(job: JobDifference, result: WhatIf) -> str:
-    if job.effect == "starts" and any(job.job in cause.jobs for cause in result.waiting_by_cause):
+def _job_phrase(job: JobDifference, effect: str, result: WhatIf) -> str:
+    """Return the words for one effect on a job; empty if another clause or sentence tells it."""
+    if effect in ("delayed", "earlier") or (effect in ("stops", "waits") and "preempted" in job.effects):
+        return ""
+    if effect == "differs" and (notable_shift_us(job) or _waits_either_way(job, result)):
+        return ""
+    if effect == "starts" and any(job.job in cause.jobs for cause in result.waiting_by_cause):
         return "let some Pods of {} start"
-    if job.effect in ("stops", "waits") and _is_preempted(job, result):
-        return "preempt {}" if _is_pod(job.job) else "preempt Pods of {}"
-    if job.effect == "stops" and _is_pod(job.job):
-        return "stop {}"
-    if job.effect == "waits" and _waits_without_change(job, result):
+    if effect == "starts" and job.start_shift_us is not None:
+        return "let more Pods of {} run"
+    if effect == "waits" and _waits_without_change(job, result):
         return "make more Pods of {} wait"
-    return _PHRASES.get(job.effect, "leave {} waiting" if job.waiting else "affect {}")
+    if _is_pod(job.job) and effect in _PHRASES_FOR_POD:
+        return _PHRASES_FOR_POD[effect]
+    return _PHRASES.get(effect, "leave {} waiting" if job.waiting else "affect {}")
 
 
 def _waits_either_way(job: JobDifference, result: WhatIf) -> bool:
@@ -216,8 +234,12 @@ def _waits_either_way(job: JobDifference, result: WhatIf) -> bool:
 
 
 def _waits_without_change(job: JobDifference, result: WhatIf) -> bool:
-    outcomes = (each.without for each in result.differences if job.includes(each))
-    return any(each.pods > each.bound for each in outcomes if each)
+    own = (
+        each
+        for each in result.differences
+        if each.entity in job.entities and each.superseded == job.superseded
+    )
+    return any(each.without and each.without.pods > each.without.bound for each in own)
 
 
 def _admission_phrase(outcome: WorkloadOutcome) -> str:
@@ -234,18 +256,8 @@ def _gated_gang_phrase(gang: HeldOutcome) -> str:
     return "free enough capacity for {}" if gang.room else "leave too little capacity for {}"
 
 
-def _is_preempted(job: JobDifference, result: WhatIf) -> bool:
-    outcomes = (each.changed for each in result.differences if job.includes(each))
-    return any(not victim.released for each in outcomes if each for victim in each.evicted)
-
-
 def _is_workload_of(outcome: WorkloadOutcome, job: JobDifference) -> bool:
     return job.job == outcome.job or f"{POD_GROUP}/{outcome.workload}" in job.entities
-
-
-def is_mainly_shifted(job: JobDifference) -> bool:
-    """Return True if a job starts at another time, and neither gains nor loses Pods."""
-    return job.effect in ("moves", "differs") and not job.evicted and notable_shift_us(job) != 0
 
 
 def _is_pod(subject: str) -> bool:

@@ -79,3 +79,15 @@ def test_an_answer_without_the_parts_of_its_changes_has_a_plain_headline():
     answer = WhatIf(fork=moment, changes=("Node/n1 created",), jobs=jobs, **fields)
 
     assert effects_headline(answer) == "The change would let Job ml/a start"
+
+
+def test_the_headline_counts_every_loss_and_begins_with_the_losses():
+    def shifted(name, effect, seconds):
+        return replace(affected(name, effect), start_shift_us=seconds * 1_000_000)
+
+    jobs = shifted("a", "moves", -7200), shifted("b", "spared", 3600), shifted("c", "moves", 60)
+
+    assert headline(("Node/n1 cordoned",), *jobs, affected("d", "waits")) == (
+        "Cordoning node n1 would delay 2 jobs by up to 1h, make 1 job wait, let 1 job start 2h earlier,"
+        " move 2 jobs to other nodes and save 1 job from preemption"
+    )
