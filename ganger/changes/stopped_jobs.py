@@ -61,7 +61,7 @@ def stopped_jobs(
 
 
 def _removed_single_pods(period: ExaminedPeriod, rows: Sequence[JobRow]) -> list[tuple[JobRow, Stop]]:
-    """Return the Pods without a job that were deleted from a cordoned or lost node, with no other sign."""
+    """Return the Pods without a job that were deleted from a node in trouble, with no other sign."""
     since, end = period.since.now - LOG_DELAY_US, period.end
     ended = {
         (f"{row.namespace}/{row.name}", row.created): row

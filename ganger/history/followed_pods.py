@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from ganger.domain import events as ev
 from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.taints import NO_EXECUTE
 from ganger.domain.objects import Pod
 from ganger.interpreting.findings.stops import StopCause, StopSign
 from ganger.interpreting.workloads.lives.follower import PodFollower
@@ -89,6 +90,7 @@ def follow_pods_and_their_nodes(
     cluster: ClusterView, events: Sequence[ev.Event], until: int, listed: Sequence[Pod] = ()
 ) -> FollowedPods:
     """Follow Pods as `follow_pods` does, with the changes of nodes that explain their ends."""
+    events = sorted([*events, *_recoveries(cluster.log, events, until)], key=attrgetter("position"))
     followed = follow_pods(cluster, events, listed)
     of_nodes = decode_in_order(_node_events(cluster.log, followed.lives, until))
     if not of_nodes:
@@ -162,6 +164,14 @@ def awaits_node_events(life: PodLife, at: int) -> bool:
     return life.eviction_seen is not None and life.eviction_seen + LOG_DELAY_US >= at
 
 
+def _recoveries(log: EventLog, events: Sequence[ev.Event], until: int) -> list[ev.Event]:
+    """Return the ends of the Pods' troubles. The log has them in no history of a Pod or a job."""
+    observed = (each.payload for each in events if isinstance(each.payload, ev.ObjectObserved))
+    subjects = {ev.subject_of_read_object(each) for each in observed if each.kind == POD_STATUS.name}
+    logged = log.events_with_their_subject(sorted(subjects), until=until)
+    return decode_in_order(each for _, each in logged if each.type == ev.ObjectGone.__name__)
+
+
 def _node_events(log: EventLog, lives: Iterable[PodLife], until: int) -> Iterator[StoredEvent]:
     """Yield the versions of each Pod's node at its eviction or loss, and the later ones that matter."""
     position_at = cache(log.position_at)
@@ -190,4 +200,5 @@ def _node_events(log: EventLog, lives: Iterable[PodLife], until: int) -> Iterato
             elif stored.type in _NODE_VERSIONS and b'"object"' in stored.line:
                 yield stored
                 read_back_to[node] = stored.position
-                break
+                if NO_EXECUTE.encode() not in stored.line:  # else an earlier version may date the taint
+                    break

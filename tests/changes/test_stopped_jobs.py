@@ -5,14 +5,17 @@ from random import Random
 import pytest
 
 from ganger.changes.listing import list_changes
-from ganger.domain.kube.kinds import DEVICE_TAINT_RULE
+from ganger.domain.kube.kinds import DEVICE_TAINT_RULE, POD
+from ganger.domain.kube.taints import UNREACHABLE_KEY
 from ganger.domain.kube.times import SECOND
 from ganger.exporting.retention import prune
 from ganger.history.times.moments import Moment
 from ganger.interpreting.workloads.reporters.disruptions import NODE_SHUTDOWN_MESSAGE
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
+from support.objects import build
 from support.questions.creating import spec_of
+from support.questions.story_world import World, member
 from support.stopped_jobs.cluster import PlayedCluster
 from support.stopped_jobs.disruptions import evict_for_taint, mark_as_victim
 from support.stopped_jobs.jobs import BatchJob, Deployment, QueuedJob, StatefulSet, create_queue
@@ -104,6 +107,45 @@ def test_eviction_belongs_to_its_taint_although_that_was_lifted(played, stopping
 
     (summary,) = stopping_operations()
     assert "repair:NoExecute" in summary
+
+
+@pytest.mark.parametrize(
+    ("toleration", "is_blamed"),
+    [
+        pytest.param({"key": "other"}, True, id="not tolerated"),
+        pytest.param({"tolerationSeconds": 300}, True, id="its toleration has ended"),
+        pytest.param({"tolerationSeconds": HOUR}, False, id="still tolerated"),
+        pytest.param({}, False, id="tolerated for ever"),
+    ],
+)
+def test_pod_that_leaves_when_its_toleration_ends_was_stopped_by_the_taint(
+    played, stopping_operations, toleration, is_blamed
+):
+    """No condition and no Event says why the Pod was deleted."""
+    victim = running(played).pods[0]
+    node = played.node_of(victim)
+    played.update(victim, spec={"tolerations": [{"operator": "Exists", "effect": "NoExecute"} | toleration]})
+    played.update(node, spec={"taints": [{"key": "repair", "effect": "NoExecute"}]})
+    played.wait(200)
+    played.update(node, metadata={"labels": {"later": "change"}})
+    played.wait(100)
+    played.delete_pod(victim)
+
+    assert [victim["spec"]["nodeName"] in each for each in stopping_operations()] == [True] * is_blamed
+
+
+def test_pod_that_leaves_an_unreachable_node_was_stopped_by_its_taint(sqlite_store):
+    world = World(sqlite_store)
+    lost = build.node("n", cpu="2")
+    world.apply(lost, build.group("g", 2), member("a"), member("b"), wait=HOUR)
+    world.apply(lost | {"spec": {"taints": [{"key": UNREACHABLE_KEY, "effect": "NoExecute"}]}}, wait=300)
+    world.delete(POD, "a", wait=60)
+    world.apply(build.node("spare", cpu="4"), member("c"), wait=60)
+
+    (tainting,) = (each for each in list_changes(world.cluster, None).operations if each.hurt)
+    assert UNREACHABLE_KEY in tainting.summary
+    assert [job.harm for job in tainting.hurt] == ["stopped"]
+    assert [stop.cause for stop in world.story().stops] == ["nodeLost"]
 
 
 def test_event_without_a_uid_does_not_hide_the_taint_in_a_pruned_log(

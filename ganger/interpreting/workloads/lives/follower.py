@@ -6,6 +6,7 @@ needs more: `pod_gap` dates its end.
 """
 
 from collections.abc import Callable, Mapping
+from functools import lru_cache
 from typing import Any, Final
 
 import msgspec
@@ -14,6 +15,7 @@ from msgspec import UNSET
 from ganger.domain import events as ev
 from ganger.domain.kube.job_indexes import COMPLETION_INDEX
 from ganger.domain.kube.messages import PREEMPTION_REASONS
+from ganger.domain.kube.taints import NO_EXECUTE, Toleration, parse_toleration
 from ganger.domain.kube.times import SECOND
 from ganger.domain.objects import DISRUPTION_TARGET, TERMINAL_PHASES, Pod
 from ganger.domain.state.stored_manifests import ObservedStatus, parse_time_or, read_status
@@ -64,6 +66,7 @@ class _Metadata(_Fields, frozen=True):
 
 class _PodSpec(_Fields, frozen=True):
     scheduling_gates: list[_Named] | None = None
+    tolerations: msgspec.Raw = msgspec.Raw(b"null")
 
 
 class _Pod(_Fields, frozen=True):
@@ -157,6 +160,7 @@ class PodFollower:
             labels = dict(pod.labels)
             life.index = labels.get(COMPLETION_INDEX, "")
             life.revision = labels.get(TEMPLATE_HASH) or labels.get(REVISION_HASH, "")
+            life.tolerations = tuple((each, None) for each in pod.spec.shape.tolerations)  # it has no seconds
             self.adopt(life, exists=True)
         elif life.start_position == pod.manifest > pod.arrival:
             life.started = None  # its last manifest shows that it ran, but not since when
@@ -239,11 +243,12 @@ class PodFollower:
         return life
 
     def _read_manifest(self, life: PodLife, manifest: _Pod, at: int) -> int | None:
-        """Note a Pod's owner and gates. Return when its deletion began, if it has."""
+        """Note a Pod's owner, tolerations and gates. Return when its deletion began, if it has."""
         metadata = manifest.metadata
         if metadata.owner_references:
             owner = metadata.owner_references[0]
             set_owner(life, owner.kind, owner.name)
+        life.tolerations = _read_tolerations(bytes(manifest.spec.tolerations))
         gates = manifest.spec.scheduling_gates
         _set_gates(life, tuple(each.name for each in gates) if gates else (), at)
         if metadata.deletion_timestamp is None:
@@ -434,7 +439,7 @@ class PodFollower:
             self.read_node(change.key, change.object)
 
     def read_node(self, name: str, manifest: msgspec.Raw | bytes) -> None:
-        trouble = read_node_trouble(manifest)
+        trouble = read_node_trouble(manifest, self.nodes.get(name, NO_TROUBLE), self.seen.at)
         if trouble == NO_TROUBLE:
             self.nodes.pop(name, None)
         else:
@@ -479,6 +484,14 @@ def set_owner(life: PodLife, kind: str, name: str) -> None:
     life.owner = name
     life.is_daemon = kind in PER_NODE_KINDS
     life.is_owned_by_pod = kind == "Pod"
+
+
+@lru_cache(maxsize=256)
+def _read_tolerations(listed: bytes) -> tuple[tuple[Toleration, int | None], ...]:
+    parsed = (
+        (parse_toleration(each), each.get("tolerationSeconds")) for each in msgspec.json.decode(listed) or ()
+    )
+    return tuple((each, seconds) for each, seconds in parsed if each.effect in ("", NO_EXECUTE))
 
 
 def _set_gates(life: PodLife, gates: tuple[str, ...], at: int) -> None:
@@ -531,12 +544,14 @@ def _withdraw_disruption(life: PodLife) -> None:
         life.signs = tuple(sign for sign in life.signs if sign.cause in FAILURES)
         life.eviction_seen = life.node_lost = None
         life.was_cordoned = False
-        life.evicting_taints = ()
+        life.evicting_taints = life.untolerated_taints = ()
 
 
 def _explain_eviction(life: PodLife, node: NodeTrouble) -> None:
     life.was_cordoned |= node.is_cordoned
     life.evicting_taints = life.evicting_taints or node.evicting_taints
+    latest = (life.eviction_seen or 0) + LOG_DELAY_US
+    life.untolerated_taints = life.untolerated_taints or tuple(node.untolerated_keys(life, latest))
 
 
 def _is_down(container: ContainerReport) -> bool:

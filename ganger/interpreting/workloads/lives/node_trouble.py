@@ -1,13 +1,23 @@
 """What a node shows of why its Pods end: a cordon, a taint that evicts, or its loss."""
 
+from collections.abc import Iterator
 from contextlib import suppress
+from itertools import groupby
+from operator import itemgetter
 from typing import Any, Final
 
 import msgspec
 
-from ganger.domain.kube.taints import deliberate_eviction_keys, parse_taint
+from ganger.domain.kube.taints import (
+    NO_EXECUTE,
+    Taint,
+    deliberate_eviction_keys,
+    parse_taint,
+    untolerated_among,
+)
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.stored_manifests import parse_time_or
+from ganger.interpreting.workloads.lives.pod_life import PodLife
 
 _DELETED_NODE_US: Final = 3600 * SECOND
 """How long a deleted node is remembered. Kubernetes removes its Pods after about a minute."""
@@ -17,9 +27,23 @@ class NodeTrouble(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """What explains the end of a node's Pods. `lost` is since when the node is deleted or not ready."""
 
     is_cordoned: bool = False
-    evicting_taints: tuple[str, ...] = ()
+    taints: tuple[tuple[int, Taint], ...] = ()
+    """Its NoExecute taints, each after the time since which it has had that taint."""
     lost: int | None = None
     deleted: int | None = None
+
+    @property
+    def evicting_taints(self) -> tuple[str, ...]:
+        return deliberate_eviction_keys(taint for _, taint in self.taints)
+
+    def untolerated_keys(self, pod: PodLife, at: int) -> Iterator[str]:
+        """Yield the keys of the taints that a Pod on this node does not tolerate any more at a time."""
+        for since, dated in groupby(self.taints, itemgetter(0)):
+            elapsed = at - max(since, pod.bound or 0)
+            lasting = (
+                each for each, seconds in pod.tolerations if seconds is None or seconds * SECOND > elapsed
+            )
+            yield from (each.key for each in untolerated_among([taint for _, taint in dated], lasting))
 
 
 NO_TROUBLE: Final = NodeTrouble()
@@ -37,7 +61,8 @@ class _Node(msgspec.Struct, frozen=True, gc=False):
 _decode_node: Final = msgspec.json.Decoder(_Node).decode
 
 
-def read_node_trouble(manifest: msgspec.Raw | bytes) -> NodeTrouble:
+def read_node_trouble(manifest: msgspec.Raw | bytes, before: NodeTrouble, now: int) -> NodeTrouble:
+    """Read a new version of a node. A taint that it had `before` keeps its time."""
     node = _decode_node(manifest)
     spec = node.spec or {}
     lost = None
@@ -45,7 +70,9 @@ def read_node_trouble(manifest: msgspec.Raw | bytes) -> NodeTrouble:
         if each.get("type") == "Ready" and each.get("status") != "True":
             with suppress(ValueError):  # a file can have any text there; the Pod's own time then counts
                 lost = parse_time_or(each.get("lastTransitionTime"), 0) or None
-    taints = deliberate_eviction_keys(map(parse_taint, spec.get("taints") or ()))
+    known_since = {taint: since for since, taint in before.taints}
+    every = map(parse_taint, spec.get("taints") or ())
+    taints = tuple((known_since.get(each, now), each) for each in every if each.effect == NO_EXECUTE)
     return NodeTrouble(bool(spec.get("unschedulable")), taints, lost)
 
 

@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from ganger.domain.kube.taints import Toleration
 from ganger.domain.kube.times import SECOND
 from ganger.domain.objects import TERMINAL_PHASES
 from ganger.interpreting.findings.stops import FAILURES, StopDetail, StopSign
@@ -59,6 +60,8 @@ class PodLife(msgspec.Struct, kw_only=True, omit_defaults=True, gc=False):
     """Whether another Pod creates and deletes it at will, as a Spark driver does."""
     revision: str = ""
     """The hash of its template, if its controller rolls out new templates."""
+    tolerations: tuple[tuple[Toleration, int | None], ...] = ()
+    """Its tolerations of NoExecute taints, each with its `tolerationSeconds`."""
     position: int = 0
     """The position of the event that added it."""
     stage: LifeStage = LifeStage.PENDING
@@ -119,6 +122,8 @@ class PodLife(msgspec.Struct, kw_only=True, omit_defaults=True, gc=False):
     """Whether its node was cordoned at that eviction."""
     evicting_taints: tuple[str, ...] = ()
     """The keys of its node's NoExecute taints at that eviction, unless the node was down."""
+    untolerated_taints: tuple[str, ...] = ()
+    """The keys of the NoExecute taints that it did not tolerate any more at that eviction."""
     node_lost: int | None = None
     """If it ended with its node: when that node was deleted, or stopped being ready."""
     signs: tuple[StopSign, ...] = ()

@@ -12,6 +12,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from ganger.domain.kube.taints import NOT_READY_TAINTS
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.interpreting.findings.stops import Stop, StopCause, StopDetail, StopSign
 from ganger.interpreting.workloads.lives.activity import Activity
@@ -51,6 +52,9 @@ def sign_of_deletion(life: PodLife) -> StopSign:
     sign = StopSign(at=life.ended or 0, cause=StopCause.DELETED, position=life.deletion_position)
     if life.node_lost is not None:
         return replace(sign, cause=StopCause.NODE_LOST)
+    if keys := life.untolerated_taints:
+        cause = StopCause.EVICTED if set(keys).isdisjoint(NOT_READY_TAINTS) else StopCause.NODE_LOST
+        return replace(sign, cause=cause, detail=StopDetail.TAINT, detail_names=keys)
     if life.was_cordoned:
         return replace(sign, cause=StopCause.DRAINED, detail=StopDetail.DELETION)
     return sign
