@@ -124,7 +124,8 @@ class ItemWriter:
             return ""
         writer = self._writers[-1]
         wait, *repeats = writer.waits
-        if repeats or wait.is_spare or not writer.cause or self._past.excerpt.ref.kind in REPEATING_KINDS:
+        is_of_job = wait.kind is LineKind.WAIT and self._past.excerpt.ref.kind not in REPEATING_KINDS
+        if repeats or not (is_of_job and writer.cause):
             return ""
         job = self._past.periods_of(self._life)
         is_only = job.length_of(PeriodActivity.WAITING) == self._past.length_of(wait) >= SECOND

@@ -25,6 +25,8 @@ class LineKind(enum.StrEnum):
     """The length and the cause of a wait of the job."""
     SPARE_WAIT = "spareWait"
     """The same for Pods that the job can run without."""
+    TEARDOWN = "teardown"
+    """The same for the time between the loss of its Pods and its end, which is no wait."""
     QUOTE = "quote"
     """What a scheduler or another program said about the wait."""
     DETAIL = "detail"
@@ -44,7 +46,7 @@ class LineKind(enum.StrEnum):
 
     @property
     def is_wait(self) -> bool:
-        return self in (LineKind.WAIT, LineKind.SPARE_WAIT)
+        return self in (LineKind.WAIT, LineKind.SPARE_WAIT, LineKind.TEARDOWN)
 
 
 class StoryLine(NamedTuple):

@@ -3,7 +3,7 @@
 from bisect import bisect, bisect_left
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from functools import partial
+from functools import cached_property, partial
 from typing import Final
 
 from ganger.audit.periods.blockers import rivals_at_end_of_wait
@@ -239,13 +239,14 @@ class PastJob:
                 return findings_as_shown(as_its_attempt_saw_it(case))
         return list(found.findings)
 
-    def present_cause(self) -> tuple[Finding | None, bool]:
-        """Return the main cause at the end of the excerpt, and whether waiting will not help."""
+    @cached_property
+    def present_findings(self) -> tuple[list[Finding], Outlook | None]:
+        """The findings and the outlook at the end of the excerpt."""
         findings, outlook = self.findings_at(self.excerpt.last_position), None
         if findings and (case := self.case_at(self.excerpt.last_position)) is not None:
             with suppress(PluginError), left_out_if_unreadable():  # the blame of the wait reports the plugin
                 findings, outlook = findings_and_outlook(case, findings)
-        return first_blocking_finding(findings), outlook is Outlook.STUCK
+        return findings, outlook
 
     def blame_of(self, wait: StoryWait) -> Blame:
         """Return the changes that stopped the job in a wait. If it lasts, they count up to the present."""

@@ -8,6 +8,7 @@ from ganger.audit.story.steps import final_event
 from ganger.domain.kube.phrase import Audience, Phrase
 from ganger.history.lives import ObjectLife
 from ganger.interpreting.describing.stop_words import describe_stop_as_cause
+from ganger.interpreting.findings.finding import Outlook
 from ganger.interpreting.workloads.lives.ending import LifeState
 
 _WORDS: Final = {
@@ -23,9 +24,10 @@ def describe_standing(past: PastJob, life: ObjectLife, audience: Audience) -> st
     """Return the words that follow the job's name, such as `is waiting: CAUSE`."""
     state = past.periods_of(life).state
     if state is LifeState.WAITING:
-        cause, is_stuck = past.present_cause()
+        findings, outlook = past.present_findings
+        cause = first_blocking_finding(findings)
         summary = None if cause is None else cause.summary
-        return _with_cause("cannot start" if is_stuck else "is waiting", summary, audience)
+        return _with_cause("cannot start" if outlook is Outlook.STUCK else "is waiting", summary, audience)
     if state is LifeState.FAILED:
         runs, _ = past.runs_and_steps_of(life)
         end = final_event(runs, life.deletion)

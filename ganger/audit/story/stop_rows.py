@@ -8,15 +8,19 @@ from ganger.audit.story.event_runs import PAUSE_US, EventRun
 from ganger.audit.story.steps import StoryStep
 from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.kube.times import rfc3339
+from ganger.history.read_object_changes import LifecycleChange
 from ganger.interpreting.describing.stop_words import describe_stop, time_run_suffix
-from ganger.interpreting.findings.stops import Stop
+from ganger.interpreting.findings.stops import Stop, StopSign
 
 _MAX_LINES: Final = 4
 
 
 class NumberedStop(NamedTuple):
+    """A stop of the job, or with `is_reaction` the eviction with which a queue reacted to it."""
+
     number: int
     stop: Stop
+    is_reaction: bool = False
 
 
 def stops_by_step(
@@ -40,6 +44,9 @@ def stops_by_step(
             step = _step_of(stop, [each for each in first_rounds if each[0].first.position >= previous])
         previous = step.position
         by_step.setdefault(step, []).append(NumberedStop(number, stop))
+        later = _step_of_eviction(stop.reaction, runs) if stop.reaction else None
+        if later is not None and later is not step:
+            by_step.setdefault(later, []).append(NumberedStop(number, stop, is_reaction=True))
     return by_step
 
 
@@ -53,6 +60,11 @@ def _step_of(stop: Stop, runs: Sequence[tuple[EventRun, StoryStep]]) -> StorySte
     return step
 
 
+def _step_of_eviction(eviction: StopSign, runs: Sequence[tuple[EventRun, StoryStep]]) -> StoryStep | None:
+    evictions = ((run, step) for run, step in runs if run.lifecycle_change is LifecycleChange.EVICTED)
+    return next((step for run, step in evictions if abs(run.first.at - eviction.at) <= PAUSE_US), None)
+
+
 def stop_lines(
     stops: Sequence[NumberedStop], row: EventRun, row_time: int, audience: Audience
 ) -> Iterator[str]:
@@ -62,9 +74,11 @@ def stop_lines(
     """
     named = [each for each in row.preemptors if audience.sees(each.subject)]
     shown = stops if len(stops) <= _MAX_LINES else stops[: _MAX_LINES - 1]
-    for number, stop in shown:
+    for number, stop, is_reaction in shown:
         when = "" if abs(stop.at - row_time) <= PAUSE_US else f", at {rfc3339(stop.at)}"
-        if stop.preemptor and Ref.parse(stop.preemptor) in named:
+        if is_reaction:
+            yield f"that was part of stop {number}"
+        elif stop.preemptor and Ref.parse(stop.preemptor) in named:
             yield f"that was stop {number}{when}{time_run_suffix(stop)}"
         else:
             yield f"stop {number}{when}: it {audience.render(describe_stop(stop))}"

@@ -63,23 +63,33 @@ class WaitWriter:
         waited = self.describe_length()
         if waited and since and len(self.waits) == 1:
             waited += f" since {rfc3339(self._wait.period.since)}"
-        separator = f". {CAUSE_THEN}: " if self.cause and self._is_over and waited else ": "
+        separator = self._separator() if self.cause and waited else ": "
         instant = "not started" if self._is_over else "is waiting"
         text = separator.join(
             filter(None, (waited or ("" if words else instant), self.cause or words or _NO_CAUSE))
         )
-        return StoryLine(LineKind.SPARE_WAIT if self._wait.is_spare else LineKind.WAIT, text)
+        return StoryLine(self._wait.kind, text)
+
+    def _separator(self) -> str:
+        """A wait has the cause of its beginning, whose figures can change while it lasts."""
+        if self._is_over:
+            return f". {CAUSE_THEN}: "
+        cause, (findings, _) = self._wait.cause, self._past.present_findings
+        still_holds = cause is None or any(each.summary == cause.summary for each in findings)
+        return ": " if still_holds else ". Cause when it began: "
 
     def describe_length(self) -> str:
         length, last = format_two_units(self._length), self.waits[-1]
         pods = max(each.pending_pods for each in self.waits) if last.is_spare else 0
         who = f"{count_noun(pods, 'spare Pod')} " if pods else ""
-        if len(self.waits) > 1 and last.period.until is not None:
+        if len(self.waits) > 1 and last.period.until is not None and last.kind is not LineKind.TEARDOWN:
             return (
                 f"{who}waited {len(self.waits)} times until {rfc3339(last.period.until)}, {length} in total"
             )
         if self._length < SECOND:
             return who and f"{who}got no {by_count(pods, 'node', 'nodes')}"
+        if last.kind is LineKind.TEARDOWN:
+            return f"did not run for {length} before its end, which is no wait"
         if self._is_over:
             return f"{who}waited {length}"
         return f"{who}{by_count(pods or 1, 'has', 'have')} waited at least {length}"

@@ -21,6 +21,7 @@ from ganger.audit.story.endings import (
     Endings,
 )
 from ganger.audit.story.event_runs import PAUSE_US, EventRun
+from ganger.audit.story.items import LineKind
 from ganger.domain import events as ev
 from ganger.domain.kube.times import SECOND
 from ganger.history.times.moments import Moment
@@ -59,11 +60,17 @@ class StoryWait:
         return Stage.SCHEDULING if self.cause is None else self.cause.stage
 
     @property
+    def kind(self) -> LineKind:
+        if self.period.is_teardown:
+            return LineKind.TEARDOWN
+        return LineKind.SPARE_WAIT if self.is_spare else LineKind.WAIT
+
+    @property
     def key(self) -> Hashable:
         """Return what the waits have in common that are told as one."""
         if (found := self.period.examination) is not None:
-            return self.is_spare, found.cause_key
-        return self.is_spare, self.runs[0].similarity_key if self.runs else None
+            return self.kind, found.cause_key
+        return self.kind, self.runs[0].similarity_key if self.runs else None
 
     @property
     def settled(self) -> int:

@@ -73,6 +73,14 @@ def describe_stop(stop: Stop) -> Phrase:
     return words
 
 
+def describe_whole_stop(stop: Stop) -> Phrase:
+    """Return the words of `describe_stop`, and the reaction of a queue, if there was one."""
+    if (reaction := stop.reaction) is None:
+        return describe_stop(stop)
+    eviction = Stop(at=reaction.at, cause=reaction.cause, by=reaction.by, detail=reaction.detail)
+    return *describe_stop(stop), ", and then ", *describe_stop(eviction)
+
+
 def describe_stop_as_cause(stop: Stop) -> Phrase:
     """Return a sentence for the summary of a finding, such as `container main exited with code 1`."""
     container = f"container {stop.container}" if stop.container else "a container"

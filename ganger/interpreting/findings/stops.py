@@ -144,6 +144,8 @@ class Stop(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     position: int = 0
     """The position of the log's first event that shows the stop."""
     said: Quoted | None = None
+    reaction: StopSign | None = None
+    """The eviction with which a queue then took the job's other Pods. It is no further stop."""
 
 
 def is_deletion(stop: Stop | StopSign) -> bool:

@@ -8,7 +8,12 @@ from msgspec import UNSET, UnsetType
 from ganger.domain.kube.phrase import Audience
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.interpreting.describing.shown_stop import ShownStop
-from ganger.interpreting.describing.stop_words import count_by_cause, describe_stop, describe_stop_counts
+from ganger.interpreting.describing.stop_words import (
+    count_by_cause,
+    describe_stop,
+    describe_stop_counts,
+    describe_whole_stop,
+)
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Finding, Outlook, Remedy
 from ganger.interpreting.findings.shown import render_quote
@@ -130,7 +135,7 @@ def _render_stop(stop: Stop, audience: Audience) -> ShownStop:
         pod=stop.pod or None,
         node=stop.node or None,
         ran_seconds=None if stop.ran_for is None else stop.ran_for // SECOND,
-        text=audience.render(describe_stop(stop)),
+        text=audience.render(describe_whole_stop(stop)),
         said=render_quote(stop.said) if stop.said and may_quote else None,
     )
 

@@ -393,7 +393,10 @@ def test_a_teardown_stays_in_the_periods_but_counts_in_no_total(live):
         "was deleted.\nIt started at once, and ran for 10m. "
         "It ended 1m after it lost its Pods, which is no wait"
     )
-    assert story.items[-2].text.endswith("waited 1m. Cause at the time: it has no Pods left")
+    assert story.items[-2].text.endswith(
+        "did not run for 1m before its end, which is no wait. Cause at the time: it has no Pods left"
+    )
+    assert story.items[-2].kinds[-1] == "teardown"
 
 
 def test_prompt_start_is_not_examined(sqlite_store, examined):

@@ -44,7 +44,7 @@ def test_story_has_one_row_per_phase_of_gang_lifecycle(world):
         ),
         "3 Pods were bound to m, n",
         (
-            "3 Pods were deleted (over 6s); waited 6s. "
+            "3 Pods were deleted (over 6s); did not run for 6s before its end, which is no wait. "
             "Cause at the time: its gang is 1 Pod short of its minimum of 3"
         ),
         "deleted",

@@ -187,7 +187,7 @@ def merge_signs(
 
 
 def removal_from_node(life: PodLife) -> Stop | None:
-    """Return the deletion of a running Pod as a stop, if its node was cordoned or lost; else None.
+    """Return the deletion of a running Pod as a stop, if its node was cordoned, tainted or lost; else None.
 
     For a Pod that is a job by itself, `merge_signs` takes any deletion for the end of the job.
     """
@@ -472,6 +472,7 @@ def _stops_of_groups(
             ran_for=_time_run(at, life, previous, index),
             position=min(each.sign.position for each in group),
             said=sign.said,
+            reaction=None if sign.cause in _BY_QUEUE else _eviction_by_queue(group),
         )
         previous = first
 
@@ -484,6 +485,11 @@ def _leading_sign(group: Sequence[_Incident]) -> StopSign:
     is_vague = first.cause in (StopCause.EVICTED, StopCause.EVICTED_BY_QUEUE)
     causes = (first.cause, *PREEMPTIONS) if is_vague else (first.cause,)
     return _most_specific([each.sign for each in group if each.sign.cause in causes])
+
+
+def _eviction_by_queue(group: Sequence[_Incident]) -> StopSign | None:
+    evictions = [each.sign for each in group if each.sign.cause is StopCause.EVICTED_BY_QUEUE]
+    return _most_specific(evictions) if evictions else None
 
 
 def _ended_after(group: Sequence[_Incident], index: _LifeIndex, next_at: int) -> list[PodLife]:
