@@ -1,12 +1,15 @@
 """Jobs on a time axis: a row for each, with bars for the times in which it waited and ran."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
+from itertools import zip_longest
 from typing import Final, Literal, NamedTuple
 
 from ganger.api.pages.formatting import format_short_time
 from ganger.api.pages.time_axis import Tick, time_ticks
 from ganger.domain.kube.times import format_day, rfc3339
+from ganger.interpreting.workloads.lives.activity import PeriodActivity
+from ganger.interpreting.workloads.lives.standings import JobPeriod
 from ganger.text.ages import format_duration
 
 _MIN_BAR_WIDTH: Final = 0.4
@@ -30,6 +33,16 @@ class BarPeriod(NamedTuple):
         if self.end is None:
             return f"{_PRESENT_VERBS[self.kind]} since {begin}"
         return f"{_VERBS[self.kind]} for {format_duration(self.end - self.begin)} from {begin}"
+
+
+def bars_of_life(periods: Sequence[JobPeriod]) -> Iterator[BarPeriod]:
+    """Yield the waits and the runs of a job. A suspension and a teardown leave a gap."""
+    for period, following in zip_longest(periods, periods[1:]):
+        end = None if following is None else following.since
+        if period.activity is PeriodActivity.RUNNING:
+            yield BarPeriod("runs", period.since, end)
+        elif period.activity is PeriodActivity.WAITING and not period.is_teardown:
+            yield BarPeriod("waits", period.since, end)
 
 
 class BarRow(NamedTuple):

@@ -1,18 +1,21 @@
-"""The state of each gang in a list: the verdict of `ganger get`, with ended gangs told from placed gangs."""
+"""The state of each gang in a list: how its job stands, and while it has Pods, whether they have nodes."""
 
 import enum
 from collections import Counter
-from collections.abc import Mapping
-from typing import Any
+from collections.abc import Iterable
+from typing import Final
 
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.objects import Group
 from ganger.domain.state.state import State
 from ganger.explaining.question import Question, count_ended_pods_by_group, group_verdict
-from ganger.history.group_endings import state_from_life
+from ganger.history.group_endings import needs_life_to_tell
+from ganger.history.stops import life_of_job, view_of_run
 from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.interpreting.workloads.lives.ending import LifeState
 from ganger.interpreting.workloads.read_kinds.gang_queues import VOLCANO_POD_GROUP
 from ganger.interpreting.workloads.read_kinds.objects import find_manifest
+from ganger.report.rows import JobRow
 from ganger.why.doors.pages import condition_of, has_finished, worker_cluster, workload_of_group
 from ganger.worker.cluster_view import ClusterView
 
@@ -25,16 +28,29 @@ class GangState(enum.StrEnum):
     SCHEDULED = "scheduled"
     ELSEWHERE = "elsewhere"
     """MultiKueue has sent it to another cluster."""
+    SUSPENDED = "suspended"
+    """Its job is suspended, or its Workload is deactivated."""
     EMPTY = "empty"
     """It has no Pods, and nothing shows whether it has ended or gets new Pods."""
     FAILED = "failed"
     FINISHED = "finished"
 
 
-class GangStates:
-    """Describes many groups, and counts the Pods only once. Use it before the State changes."""
+_WHATEVER_ITS_PODS: Final = {
+    LifeState.SUCCEEDED: GangState.FINISHED,
+    LifeState.FAILED: GangState.FAILED,
+    LifeState.SUSPENDED: GangState.SUSPENDED,
+}
 
-    def __init__(self, cluster: ClusterView, state: State, now: int) -> None:
+
+class GangStates:
+    """Describes many groups, and counts the Pods only once. Use it before the State changes.
+
+    `jobs` are the report's rows, the oldest first. The life of a gang that has none is read from the log.
+    """
+
+    def __init__(self, cluster: ClusterView, state: State, now: int, jobs: Iterable[JobRow] = ()) -> None:
+        self._job_states = {job.ref: job.state for job in jobs}
         self._cluster = cluster
         self._state = state
         self._question = Question(state, now, None, None)
@@ -43,15 +59,15 @@ class GangStates:
         self._failed = Counter(pod.group for pod in state.pods.values() if pod.phase == "Failed")
 
     def state_of(self, group: Group) -> GangState:
-        life = state_from_life(self._cluster, self._state, group)
-        if life is LifeState.SUCCEEDED:
-            return GangState.FINISHED
-        if life is LifeState.WAITING and any(self._ended[leaf] for leaf in self._leaves(group)):
-            return GangState.WAITING
+        if reported := self._reported_by_queue(group):
+            return reported
+        life = self._state_of_job(group)
+        if life is not None and life in _WHATEVER_ITS_PODS:
+            return _WHATEVER_ITS_PODS[life]
+        if not self._count_live_pods(group):
+            return GangState.WAITING if life is LifeState.WAITING else GangState.EMPTY
         entity = self._state.entity_of_group(group.kind, group.key)
         verdict = group_verdict(self._question, group, entity, self._ended)
-        if not self._count_live_pods(group):
-            return self._state_without_live_pods(group, has_ended_pods=verdict is VerdictKind.SCHEDULED)
         if verdict is VerdictKind.WAITING_ON_BINDING or not self._state.has_bound_pods(group):
             return GangState.WAITING
         has_foreign_pods = any(self._state.members_of(leaf).foreign for leaf in self._leaves(group))
@@ -72,20 +88,31 @@ class GangStates:
             parts.append(f"{failed} failed")
         return ", ".join(parts) or "none"
 
-    def _state_without_live_pods(self, group: Group, *, has_ended_pods: bool) -> GangState:
-        has_failed_pods = any(self._failed[leaf] for leaf in self._leaves(group))
-        has_failed = has_failed_pods and not self._has_minimum(group)
-        if workload := workload_of_group(self._state, group):
-            return _state_of_workload(workload, has_failed=has_failed)
-        if has_ended_pods:
-            return GangState.FAILED if has_failed else GangState.FINISHED
-        return GangState.WAITING if self._awaits_first_pods(group) else GangState.EMPTY
+    def _reported_by_queue(self, group: Group) -> GangState | None:
+        """A queue can be done with a gang that has no Pods here, although its job goes on."""
+        if self._count_live_pods(group):
+            return None
+        workload = workload_of_group(self._state, group) or {}
+        if has_finished(workload):
+            has_failed = condition_of(workload, "Finished").get("reason") == "Failed"
+            return GangState.FAILED if has_failed or self._has_failed_pods(group) else GangState.FINISHED
+        if worker_cluster(workload):
+            return GangState.ELSEWHERE
+        volcano = find_manifest(self._state, VOLCANO_POD_GROUP, group.key) or {}
+        return GangState.EMPTY if (volcano.get("status") or {}).get("phase") == "Completed" else None
 
-    def _awaits_first_pods(self, group: Group) -> bool:
-        if not group.foreign:
-            return group.condition is None or group.condition.status != "True"
-        manifest = find_manifest(self._state, VOLCANO_POD_GROUP, group.key) or {}
-        return (manifest.get("status") or {}).get("phase") in ("Pending", "Inqueue")
+    def _has_failed_pods(self, group: Group) -> bool:
+        return any(self._failed[leaf] for leaf in self._leaves(group)) and not self._has_minimum(group)
+
+    def _state_of_job(self, group: Group) -> LifeState | None:
+        """Return None instead of reading the log for a gang whose Pods show how it stands."""
+        ref = Ref.parse(group.subject)
+        if known := self._job_states.get(view_of_run(self._cluster, self._state, ref).ref):
+            return known
+        if self._count_live_pods(group) and not needs_life_to_tell(self._state, group):
+            return None
+        life, _ = life_of_job(self._cluster, self._state, ref)
+        return life.state
 
     def _has_minimum(self, group: Group) -> bool:
         return self._state.forest.tree(group).has_minimum(self._counts.working_or_succeeded)
@@ -96,14 +123,3 @@ class GangStates:
 
     def _leaves(self, group: Group) -> tuple[str, ...]:
         return tuple(self._state.leaf_group_keys(group.kind, group.key))
-
-
-def _state_of_workload(workload: Mapping[str, Any], *, has_failed: bool) -> GangState:
-    """Return the state of a Workload of Kueue without live Pods. `has_failed` is what its ended Pods show."""
-    if has_finished(workload):
-        is_reported_failed = condition_of(workload, "Finished").get("reason") == "Failed"
-        return GangState.FAILED if has_failed or is_reported_failed else GangState.FINISHED
-    if worker_cluster(workload):
-        return GangState.ELSEWHERE
-    is_admitted = condition_of(workload, "Admitted").get("status") == "True"
-    return GangState.FAILED if has_failed and is_admitted else GangState.WAITING

@@ -1,20 +1,21 @@
 """Gantt charts of jobs: those that had the nodes while a gang or a Pod waited, and the longest waits."""
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from heapq import nlargest
-from itertools import accumulate, pairwise
+from itertools import pairwise
 from typing import Final
 
-from ganger.api.pages.bars import BarChart, BarPeriod, BarRow
+from ganger.api.pages.bars import BarChart, BarPeriod, BarRow, bars_of_life
 from ganger.api.pages.formatting import amount_with_unit, display_name, format_url_time
 from ganger.api.pages.frame import PageFrame
 from ganger.api.pages.links import Links
 from ganger.api.pages.page_cache import PageCache, make_timeout_check
+from ganger.audit.story.job_in_time import periods_of_namesake
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.quantities import parse_quantity
-from ganger.domain.kube.times import SECOND, parse_rfc3339
+from ganger.domain.kube.times import LATEST, SECOND, parse_rfc3339, rfc3339
 from ganger.domain.kube.wording import format_gpus, gpu_noun
 from ganger.history.attempts import SCHEDULED, first_scheduled_moment_in
 from ganger.history.namesakes import span_of_name
@@ -29,6 +30,7 @@ from ganger.history.timeline import (
 )
 from ganger.history.times.moments import Moment
 from ganger.interpreting.gpus.cards import to_card_count
+from ganger.interpreting.workloads.lives.standings import whole_periods
 from ganger.report.finished_jobs import jobs_with_longest_waits
 from ganger.report.projection import ProjectionStopped, build_projection
 from ganger.report.rows import JobRow
@@ -79,13 +81,10 @@ def _gantt_template_values(
     most = sorted(history.held, key=lambda each: -_resource_time_used(each, since, end))[:ROWS]
     rows = {each: _usage_bar_row(page, each, target.namespace) for each in history.held}
     job = target.subject if answer.job is None else answer.job.subject
-    own_row = BarRow(
-        display_name(job, target.namespace),
-        page.now.of(job),
-        "this job",
-        [BarPeriod("waits", since, None if until is None else end)],
-        own=True,
-    )
+    life = list(bars_of_life(whole_periods(periods_of_namesake(cluster, Ref.parse(job), page.position))))
+    waits = [each for each in life if each.kind == "waits"]
+    own_row = BarRow(display_name(job, target.namespace), page.now.of(job), "this job", waits, own=True)
+    wait = _wait_before_start(life, since, end)
     chart = BarChart(
         [], begin, end + max((end - begin) // 50, 1), min(page.moment.now, end) if answer.entity else None
     )
@@ -94,12 +93,21 @@ def _gantt_template_values(
         "others": chart._replace(rows=[row for each, row in rows.items() if each not in most]),
         "later": sum(each.came_later for each in history.held),
         "left_out": history.more_held,
-        "waited": None if started is None else started - since,
-        "started": last and last.time,
+        "waited": wait and wait[1] - wait[0],
+        "started": wait and rfc3339(wait[1]),
         "refusals": [] if answer.entity else [each for each in history.attempts if each.outcome != SCHEDULED],
         "subject": job,
-        "is_job": job != target.subject,
     }
+
+
+def _wait_before_start(life: Sequence[BarPeriod], since: int, end: int) -> tuple[int, int] | None:
+    """Return the beginning and the end of the last wait that touches a time span and ends in a run."""
+    waits = [
+        (wait.begin, run.begin)
+        for wait, run in pairwise(life)
+        if (wait.kind, wait.end) == ("waits", run.begin)
+    ]
+    return max((each for each in waits if each[0] <= end and each[1] >= since), default=None)
 
 
 def _resource_time_used(usage: NodesHeld, since: int, end: int) -> float:
@@ -152,32 +160,34 @@ def longest_waits_chart(jobs: Iterable[JobRow], logged: TimeWindow, links: Links
     rows, ends = [], []
     for job in nlargest(_LONGEST_WAITS_SHOWN, jobs, key=lambda each: sum(each.known_wait(logged.end))):
         if wait := sum(job.known_wait(logged.end)):
-            periods = [BarPeriod("waits", job.created, job.ended if job.started is None else job.started)]
-            if (started := job.known_start) is not None:
-                stopped = next((each for each in job.preempted if each > started), job.ended)
-                periods.append(BarPeriod("runs", started, stopped))
+            periods = [each for each in bars_of_life(job.periods) if job.known_start or each.kind == "waits"]
             gpus = to_card_count(job.gpus)
             at_least = "at least " if job.missing_past else ""
             note = f"{format_gpus(gpus)} {gpu_noun(gpus)}, {at_least}{format_seconds(wait / SECOND)}"
             rows.append(
                 BarRow(f"{job.namespace}/{job.name}", _link_to_mid_wait(job, logged, links), note, periods)
             )
-            ends.append(job.created + wait)
+            ends.append(_first_waits(job, logged)[-1][1])
     if not rows:
         return None
     begin = min(each.periods[0].begin for each in rows)
     return BarChart(rows, begin, min(max(ends) + (max(ends) - begin) // 10, logged.end))
 
 
+def _first_waits(job: JobRow, logged: TimeWindow) -> list[tuple[int, int]]:
+    """Return the beginning and the end of each wait before the first start, as far as the log has it."""
+    waits = ((since, until or logged.end) for since, until in job.waits() if since < (job.started or LATEST))
+    return [(max(since, logged.begin), max(until, logged.begin)) for since, until in waits]
+
+
 def _link_to_mid_wait(job: JobRow, logged: TimeWindow, links: Links) -> str:
-    """Link to the job's page as of the middle of its longest logged wait phase; empty if there is none.
+    """Link to the job's page as of the middle of its longest logged wait; empty if there is none.
 
     The middle shows the main reason for the wait. The start or end may not, since Kubernetes writes whole
     seconds, and the recorder sees each change a little late.
     """
     subject = f"{job.kind}/{job.namespace}/{job.name}"
-    edges = (max(each, logged.begin) for each in accumulate((job.created, *job.known_wait(logged.end))))
-    length, begin = max((end - begin, begin) for begin, end in pairwise(edges))
+    length, begin = max((end - begin, begin) for begin, end in _first_waits(job, logged))
     if not length:  # a saved cluster has one moment
         return links.of(subject) if job.started is None and job.ended is None else ""
     middle = begin + length // 2

@@ -14,6 +14,7 @@ from ganger.domain.queue.queue import Lane
 from ganger.domain.state.state import State
 from ganger.explaining.question import members_awaiting_binding
 from ganger.interpreting.describing.queue_listing import BINDING, shown_lane_of
+from ganger.report.projection import build_projection
 from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import object_in
 
@@ -87,8 +88,9 @@ def list_gangs(
     """
     if only not in ("", *GangState):
         raise bad_value_error("state", only, f"must be one of {', '.join(GangState)}")
-    gangs = GangStates(cluster, state, now)
     groups = state.groups_of_kind(kind.name)
+    since = min((group.created_us for group in groups.values()), default=now)
+    gangs = GangStates(cluster, state, now, build_projection(cluster, since, at=now).jobs if groups else ())
     states = {key: gangs.state_of(group) for key, group in groups.items() if sees(group.subject)}
     ranks = {each: rank for rank, each in enumerate(GangState)}
     chosen = {f"{ranks[each]} {key}": groups[key] for key, each in states.items() if only in ("", each)}

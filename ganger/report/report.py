@@ -290,6 +290,7 @@ def _with_job_columns(group: ReportGroup, job: JobRow) -> ReportGroup:
         model=job.first_gpu_model or None,
         has_started=job.has_started,
         stage=job.stage.name.lower(),
+        state=job.state,
         at_least=job.missing_past is not None,
     )
 

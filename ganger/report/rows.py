@@ -19,6 +19,7 @@ from ganger.interpreting.findings.stops import StopCause
 from ganger.interpreting.gpus.cards import GpuNeed, Gpus
 from ganger.interpreting.job_life import JobLifecycle, JobState, WaitDurations
 from ganger.interpreting.workloads.lives.activity import PeriodActivity
+from ganger.interpreting.workloads.lives.ending import LifeState
 from ganger.interpreting.workloads.lives.pod_life import LOG_DELAY_US
 from ganger.interpreting.workloads.lives.standings import JobPeriod
 
@@ -115,6 +116,10 @@ class JobRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
     @property
     def ref(self) -> Ref:
         return Ref(self.kind, self.namespace, self.name)
+
+    @property
+    def state(self) -> LifeState:
+        return self.periods[-1].state if self.periods else LifeState.UNKNOWN
 
     @property
     def may_have_run_earlier(self) -> bool:

@@ -12,6 +12,7 @@ from ganger.domain.answers import JsonFields
 from ganger.domain.errors import BadRequest
 from ganger.interpreting.findings.stops import StopCause
 from ganger.interpreting.gpus.cards import CARD, Gpus
+from ganger.interpreting.workloads.lives.ending import LifeState
 lazy from ganger.interpreting.admission.names import qualified_name_errors
 
 GroupBy = str
@@ -159,6 +160,8 @@ class ReportGroup(JsonFields, msgspec.Struct, frozen=True, rename="camel", gc=Fa
     creation time, are estimates."""
     has_started: bool | UnsetType | None = UNSET
     """Whether the job has ever started, or None if that is unknown (see `atLeast`). Only with `by=job`."""
+    state: LifeState | UnsetType = UNSET
+    """How the job stands, as in its story. Only with `by=job`."""
 
 
 class StopsInWindow(JsonFields, msgspec.Struct, frozen=True, rename="camel", gc=False):

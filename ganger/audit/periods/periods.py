@@ -49,8 +49,6 @@ MAX_EXAMINED_WAITS: Final = 50
 _WITHOUT_EFFECT: Final = (ev.Advised.__name__, ev.NodesHeld.__name__, ev.HoldPaused.__name__)
 """The events of a job that change none of its causes."""
 
-_STATES: Final = {PeriodActivity.WAITING: LifeState.WAITING, PeriodActivity.RUNNING: LifeState.RUNNING}
-
 
 @dataclass
 class Period:
@@ -82,7 +80,7 @@ class Period:
     @property
     def state(self) -> LifeState:
         """Return how the job stood in this period."""
-        return self.ending or _STATES.get(self.activity, LifeState.SUSPENDED)
+        return self.ending or self.activity.state
 
 
 class JobPeriods(NamedTuple):

@@ -74,7 +74,8 @@ _QUOTING_EVENT_TYPES: Final = tuple(
 
 
 def why_result_fields(told: Explanation) -> Fields:
-    counts = f". Pods: {format_pod_counts(told)}" if told.job is not None and told.started else ""
+    pods = format_pod_counts(told) if told.started else ""
+    counts = f". Pods: {pods}" if pods else ""
     warnings = warnings_not_yet_shown(told, (each.said for each in told.findings if each.said))
     return WhyAnswer.fields_of(
         told,

@@ -11,6 +11,7 @@ from ganger.cli.console import PIPE, Screen
 from ganger.cli.text.lines import TextLines
 from ganger.cli.text.tables import add_listing_table, style_rows
 from ganger.domain.kube.wording import format_gpus
+from ganger.interpreting.workloads.lives.ending import LifeState
 from ganger.report.summary import (
     format_hours,
     format_percent,
@@ -127,10 +128,10 @@ def _job_row(job: ReportGroup) -> Sequence[str]:
 
 
 def _job_state(job: ReportGroup) -> str:
-    has_started = job.has_started
-    if job.ended:
-        return "never started" if has_started is False else "ended"
-    is_stopped = has_started and job.stops and job.stage != "running"
-    if has_started is None or is_stopped:
-        return "not running"
-    return "started" if has_started else "waiting"
+    if job.ended or job.state in (LifeState.SUCCEEDED, LifeState.FAILED):
+        return "never started" if job.has_started is False else "ended"
+    if job.state is LifeState.SUSPENDED:
+        return "suspended"
+    if job.state is LifeState.RUNNING:
+        return "started"
+    return "waiting" if job.has_started is False else "not running"

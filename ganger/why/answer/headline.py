@@ -45,7 +45,7 @@ _MAX_OFFERED_REMEDIES: Final = 3
 _TELLING_END: Final = 80
 """A condition repeats a quoted message that has so many of its last characters. Their leads often differ."""
 
-_AFTER_START: Final = (Topic.NOTE, Topic.SUCCEEDED, Topic.FINISHED)
+_AFTER_START: Final = (Topic.NOTE, Topic.FINISHED)
 """The findings that still matter for a job that has started."""
 
 
@@ -87,6 +87,8 @@ def headline_of(answer: Brief) -> Headline:
         return headline._replace(label=_BECAUSE) if main.shortage else headline
     if waits_or_may_not_run(answer):  # the last wait of a deleted object can lack findings
         return Headline(name, state, "", (_fallback_reason_text(answer),), Effect.WAITS, _BECAUSE)
+    if job is not None and (success := _success_of(answer)):
+        return Headline(name, state, "", tuple(success.further_clauses), Effect.CLEARED)
     has_started = answer.started if job else answer.verdict is VerdictKind.SCHEDULED
     has_ended = isinstance(answer, Explanation) and job is None and answer.all_ended  # well or not
     is_well = has_started and not (has_ended or answer.is_terminating)
@@ -181,6 +183,8 @@ def describe_job_state(answer: Brief) -> str:
     is_deletion_the_cause = any(each.code == Code.CONTROLLER_DELETED for each in answer.findings[:1])
     if (answer.verdict is VerdictKind.DELETED or is_deletion_the_cause) and not answer.started:
         return "is deleted"
+    if _success_of(answer):
+        return "has succeeded"
     if answer.started and any(each.topic is Topic.FINISHED for each in answer.findings):
         return "has finished"
     if answer.started and answer.next_run_can_start is not UNSET:
@@ -193,6 +197,10 @@ def describe_job_state(answer: Brief) -> str:
     if may_have_run and not answer.started:
         return "may not be running" if answer.started is None else "is not running"
     return {True: "has started", False: "has not started", None: "may not have started"}[answer.started]
+
+
+def _success_of(answer: Brief) -> ShownFinding | None:
+    return next((each for each in answer.findings if answer.started and each.topic is Topic.SUCCEEDED), None)
 
 
 def is_stop_told(answer: Brief) -> bool:
@@ -233,6 +241,8 @@ def format_pod_counts(answer: Brief) -> str:
     job = answer.job
     if job is None or any(each.topic is Topic.PODS_NOT_READ for each in answer.findings):
         return ""
+    if _success_of(answer):
+        return ""  # it wants none, and those that have succeeded are not counted
     if answer.verdict is VerdictKind.DELETED and not (job.created or job.failed):
         return ""  # Pods that it has orphaned may still run
     wanted = "" if job.wanted is None else f"{job.wanted} wanted, "

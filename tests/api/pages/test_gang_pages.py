@@ -18,11 +18,11 @@ from support.running.observed import added, observed
 from support.running.tokens import bearer, require_tokens
 
 ROWS = [
+    ("c", "waiting", "none"),
     ("f", "waiting", "0 of 2 on nodes"),
     ("g", "waiting", "none"),
     ("e", "partly-scheduled", "1 of 1 on nodes, 1 failed"),
     ("d", "scheduled", "1 of 1 on nodes, 1 succeeded"),
-    ("c", "empty", "none"),
     ("b", "failed", "1 succeeded, 1 failed"),
     ("a", "finished", "2 succeeded"),
 ]
@@ -61,9 +61,9 @@ def test_a_tenant_pages_through_its_gangs_with_the_waiting_first(
     require_tokens(gangs, tmp_path, ada={"namespaces": ["default"]})
     gangs.client.headers.update(bearer("ada"))
     assert _rows_of_all_pages(gangs, "/ui/podgroups") == ROWS
-    assert _rows_of_all_pages(gangs, "/ui/podgroups?state=waiting") == ROWS[:2]
+    assert _rows_of_all_pages(gangs, "/ui/podgroups?state=waiting") == ROWS[:3]
     text = Page(gangs.client.get("/ui/podgroups?state=elsewhere").text).text
-    assert "waiting 2 partly-scheduled 1" in text
+    assert "waiting 3 partly-scheduled 1" in text
     assert "No gang has the state elsewhere." in text
 
 

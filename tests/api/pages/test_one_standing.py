@@ -85,7 +85,7 @@ def loses_its_pods(api):
 @pytest.mark.parametrize(
     ("happens", "state"),
     [
-        (has_spare_pod, "waiting"),
+        (has_spare_pod, "succeeded"),
         (loses_its_pods, "waiting"),
         (loses_a_pod_before_the_other_succeeds, "waiting"),
         (succeeds, "succeeded"),
@@ -103,7 +103,7 @@ def test_every_answer_has_the_state_of_the_life(api, happens, state):
     why = api.get(f"{GANGER_V1}/namespaces/default/podgroups/g/why")
     assert why["started"] is not waits
     assert status_in_table(api) == why["verdict"] == ("Gated" if waits else "Scheduled")
-    in_list = "empty" if happens is loses_its_pods else "waiting" if waits else "finished"
+    in_list = "waiting" if waits else "finished"
     listed = api.client.get(LIST.format(in_list)).raise_for_status()
     assert "default/g" in Page(listed.text).text
     assert waits or "gated" not in Page(listed.text).text
@@ -112,7 +112,9 @@ def test_every_answer_has_the_state_of_the_life(api, happens, state):
     assert ("cannot start" in text) is waits
     assert waits or "waiting, since" not in text
     (row,) = build_projection(cluster).jobs
-    assert row.stage is (JobState.SCHEDULING if waits else JobState.ENDED)
+    assert row.state == state
+    has_pending_pod = waits or happens is has_spare_pod
+    assert row.stage is (JobState.SCHEDULING if has_pending_pod else JobState.ENDED)
 
 
 def test_the_table_calls_only_a_gang_with_its_minimum_scheduled(api):
@@ -144,7 +146,7 @@ def test_the_page_of_a_gang_has_nothing_of_another_gang_with_its_name(api):
     apply(api, group("g", 1), member("a"), seconds=240)
     delete(api, POD, "holder")
     assert "It started" not in api.client.get(f"{PAGE}&at={first}").raise_for_status().text
-    assert "after 4m" in Page(api.client.get(PAGE).raise_for_status().text).text
+    assert "after a wait of 4m" in Page(api.client.get(PAGE).raise_for_status().text).text
     attempts = api.get(f"{GANGER_V1}/timeline?object=PodGroup/default/g")["attempts"]
     assert min(each["position"] for each in attempts) > second
 

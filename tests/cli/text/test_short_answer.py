@@ -131,11 +131,11 @@ def test_advice_to_save_unread_kinds_appears_only_on_level_2():
     assert summary_lines(QUOTA, unread, level=2)[3:5] == [not_checked, "               save them"]
 
 
-def test_succeeded_job_gets_an_ended_line_and_deleted_job_a_plain_headline():
+def test_succeeded_job_and_deleted_job_get_a_plain_headline():
     done = finding(Effect.CLEARED, "it has succeeded", "it wants no Pods", topic=Topic.SUCCEEDED)
-    assert lines(done, started=True)[2:4] == [
-        "  Ended        it has succeeded",
-        "               it wants no Pods",
+    assert lines(done, started=True)[:2] == [
+        "Job team/train has succeeded",
+        "  Details      it wants no Pods",
     ]
     gone = finding(Effect.BLOCKS, "it is deleted", "it went at noon", code="controller.deleted")
     assert lines(gone, verdict=VerdictKind.DELETED)[0] == "Job team/train is deleted"

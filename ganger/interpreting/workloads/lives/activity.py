@@ -3,6 +3,8 @@
 import enum
 from typing import Final
 
+from ganger.interpreting.workloads.lives.ending import LifeState
+
 
 class PeriodActivity(enum.StrEnum):
     """What a job does in a period."""
@@ -11,6 +13,11 @@ class PeriodActivity(enum.StrEnum):
     RUNNING = "running"
     SUSPENDED = "suspended"
     IDLE = "idle"
+
+    @property
+    def state(self) -> LifeState:
+        """How a job stands that does this, unless it has ended."""
+        return LifeState.SUSPENDED if self is PeriodActivity.IDLE else LifeState(self.value)
 
 
 class Activity(enum.IntEnum):

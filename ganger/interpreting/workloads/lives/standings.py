@@ -56,6 +56,10 @@ class JobPeriod(msgspec.Struct, frozen=True, array_like=True, gc=False, omit_def
     ending: LifeState | None = None
     is_teardown: bool = False
 
+    @property
+    def state(self) -> LifeState:
+        return self.ending or self.activity.state
+
 
 def whole_periods(steady: Iterable[SteadyPeriod]) -> list[JobPeriod]:
     """Join the periods in which a job does the same, whatever the counts of its Pods are."""
