@@ -38,7 +38,7 @@ def test_each_command_agrees_with_a_short_week(tmp_path, scheduler):
             copy_without_caches(store, copy)
             truths[copy] = truth
 
-    commands = [each for each in COMMANDS if each != "why-at"]
+    commands = [each for each in COMMANDS if each not in ("why-at", "periods", "metrics")]
     found = []
     for copy, truth in truths.items():
         found += judge_store(scheduler, copy, truth, commands, since=truth.began)

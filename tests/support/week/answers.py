@@ -31,6 +31,15 @@ class Answers:
     def about(self, job, route, **parameters):
         return self.get(f"{_path_of(job)}/{route}", **parameters)
 
+    def periods(self):
+        """Return the items of all pages of `/periods`."""
+        page = self.get("periods", limit=1000)
+        items = page["items"]
+        while page["next"] is not None:
+            page = self.get("periods", limit=1000, cursor=page["cursor"])
+            items += page["items"]
+        return items
+
     def page_text(self, job):
         return Page(self._request("GET", f"/ui/{_path_of(job)}").text).text
 

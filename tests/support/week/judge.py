@@ -6,10 +6,12 @@ unless the job has a `lag`.
 
 from collections import Counter, defaultdict
 from dataclasses import dataclass
+from itertools import groupby
 from typing import NamedTuple
 
 from ganger.api.pages.formatting import shorten_gpu_amounts
 from ganger.domain.kube.times import SECOND, rfc3339_micro
+from ganger.interpreting.gpus.cards import to_card_count
 from support.stopped_jobs.cluster import timestamp
 from support.week.answers import NoAnswer, read_duration, read_number_of_runs, time_of
 from support.week.cluster import MAX_LAG_S
@@ -17,6 +19,9 @@ from support.week.truth import NEVER, Span, total_length
 
 HOUR = 3600
 ROUNDING_S = 0.5
+HINDSIGHT_S = 5
+"""A job that ends so soon after it has lost its Pods ends with them."""
+ENDINGS = ("succeeded", "failed", "deleted")
 PREEMPTIONS = ("preemptedByScheduler", "preemptedByQueue")
 CAUSES_OF_HIDDEN_STOPS = {"evicted", "containerFailed", "restartedByOperator"}
 """An eviction in a gap can leave only its consequences."""
@@ -67,16 +72,18 @@ def _show(value):
 class Judge:
     """Judges the answers at one moment. `since` begins a report's window, and `cut` dates a prune.
 
-    `choose` returns the jobs about which a command is asked.
+    `choose` returns the jobs about which a command is asked. `usage` has followed the week for the metrics.
     """
 
-    def __init__(self, truth, answers, *, since, cut=None, choose=lambda _command, jobs: jobs):
+    def __init__(self, truth, answers, *, since, cut=None, usage=None, choose=lambda _command, jobs: jobs):
         self.truth = truth
         self.answers = answers
         self.window = Span(since, truth.now)
         self.cut = cut
+        self.usage = usage
         self._choose = choose
         self.jobs = [each for each in truth.jobs if cut is None or each.created > cut]
+        self.jobs_across_cut = [each for each in truth.jobs if each.created <= (cut or 0) < each.ended]
 
     def disagreements(self, week, commands):
         found = []
@@ -151,14 +158,100 @@ def check_story(judge, job):
     if job.has_hidden_stop:
         return
     yield "runs", len(job.runs()), read_number_of_runs(summary)
-    waits = job.waits()
+    yield from _check_life(judge, job, story["life"])
     for fact, pattern, spans in (
-        ("seconds waited", "waited", waits),
+        ("seconds waited", "waited", job.spans_of("waiting")),
         ("seconds run", r"(?:ran|has run|times,|twice,) for", job.runs()),
     ):
         seconds, left_out = read_duration(pattern, summary)
         truth = near(total_length(spans, judge.truth.now), job.lag * len(spans))
         yield fact, Between(truth.low - left_out, truth.high), seconds
+
+
+def _check_life(judge, job, life):
+    yield "has ended", job.ended < NEVER, life["state"] in ENDINGS
+    yield "has succeeded", job.has_succeeded, life["state"] == "succeeded"
+    is_unknown = any("unknown" in each for each in life["notes"])
+    if job in judge.jobs:
+        yield "past is unknown", False, is_unknown
+    for field, activity in (
+        ("waitedSeconds", "waiting"),
+        ("ranSeconds", "running"),
+        ("teardownSeconds", "teardown"),
+    ):
+        spans = job.spans_of(activity)
+        truth = near(total_length(spans, judge.truth.now), job.lag * max(len(spans), 1))
+        slack = HINDSIGHT_S if activity == "teardown" else 0
+        yield field, Between(0 if is_unknown else truth.low - slack, truth.high), life[field]
+
+
+def check_lives_across_cut(judge):
+    """The totals of a job that is older than a prune are true, or lower bounds that say so."""
+    for job in judge.jobs_across_cut:
+        if job in judge.truth.newest_jobs() and not job.has_hidden_stop:
+            life = judge.answers.about(job, "history", view="story", limit=1)["life"]
+            yield from ((job, *fact) for fact in _check_life(judge, job, life))
+
+
+def check_periods(judge):
+    """The list has each job once, with its true periods and its end. After a prune, from the cut on."""
+    listed = defaultdict(list)
+    for item in judge.answers.periods():
+        kind, _, key = item["job"].partition("/")
+        listed[f"{kind.partition('.')[0]}/{key}", item["uid"]].append(item)
+    for job in judge.jobs_across_cut + judge.jobs:
+        own = next((key for key in listed if key[0] == job.subject), None)  # the oldest with that name
+        yield job, "is listed", True, own is not None
+        if own is not None:
+            yield from ((job, *fact) for fact in _check_listed_job(job, listed.pop(own), judge.cut or 0))
+    yield None, "other jobs", [], [job for job, _ in listed if not job.startswith("DaemonSet/")]
+
+
+def _check_listed_job(job, items, cut):
+    ends = [each for each in items if each["period"] is None]
+    yield "ends", int(job.ended < NEVER), len(ends)
+    teardown = min((each.since for each in job.spans_of("teardown")), default=job.ended)
+    for end in ends:
+        at = near(job.ended, job.lag)
+        yield "end", Between(at.low - HINDSIGHT_S, at.high), time_of(end["time"])
+        yield "has succeeded", job.has_succeeded, end["state"] == "succeeded"
+        yield "teardown since", near(teardown, job.lag), time_of(end["teardownSince"] or end["time"])
+    if job.has_hidden_stop:
+        return
+    told = [(each["period"]["activity"], time_of(each["time"])) for each in items if each["period"]]
+    told = _steps_since(cut, [each for each in told if each[1] < teardown - ROUNDING_S])
+    true = _steps_since(cut, [each[:2] for each in job.periods() if each.since < teardown])
+    yield "activities", [activity for activity, _ in true], [activity for activity, _ in told]
+    if len(true) == len(told):
+        for (activity, since), (_, answer) in zip(true, told, strict=True):
+            yield f"beginning ({activity})", near(since, job.lag), answer
+
+
+def _steps_since(cut, beginnings):
+    """Return when each activity began. A wait with several causes counts once, and an instant not at all."""
+    by_time = {max(since, cut): activity for activity, since in beginnings}
+    return [(activity, next(same)) for activity, same in groupby(by_time, by_time.get)]
+
+
+def check_metrics(judge):
+    judge.usage.update()
+    now, jobs = judge.truth.now, judge.truth.jobs
+    pods = [job.pod_gpus for job in jobs for pod in job.pods if pod.bound <= now < pod.released]
+    yield None, "allocated GPUs", sum(pods), to_card_count(judge.usage.gpus.allocated.total())
+    started = [each for each in jobs if each.started < NEVER]
+    yield None, "started jobs, with the DaemonSet", len(started) + 1, sum(judge.usage.waits.counts)
+    waited = sum(_first_wait(each, now) for each in started)
+    yield (
+        None,
+        "seconds waited",
+        near(waited, sum(each.lag for each in started)),
+        judge.usage.waits.sum_us / SECOND,
+    )
+
+
+def _first_wait(job, now):
+    columns = job.wait_columns(now)
+    return sum(columns.values()) - columns["afterStops"]
 
 
 def check_page(judge, job):
@@ -271,9 +364,7 @@ def check_report(judge):
     whole = Span(judge.cut or judge.truth.began, judge.truth.now)
     rows = judge.answers.get("report", by="job", since=timestamp(whole.since))["groups"]
     for job in judge.jobs:
-        named = [
-            each for each in rows if (each["kind"].partition(".")[0], each["name"]) == (job.kind, job.name)
-        ]
+        named = _rows_named_as(job, rows)
         own = [each for each in named if _agrees(near(job.created, job.lag), time_of(each["created"]))]
         yield job, "rows", 1, len(own)
         for row in own:
@@ -287,31 +378,52 @@ def check_report(judge):
             [each["name"] for each in rows if each["exactGpus"] or each["stops"]],
         )
     yield from ((None, *fact) for fact in _check_window(judge))
+    if judge.jobs_across_cut:
+        yield from _check_rows_across_cut(judge)
+
+
+def _rows_named_as(job, rows):
+    return [each for each in rows if (each["kind"].partition(".")[0], each["name"]) == (job.kind, job.name)]
+
+
+def _check_rows_across_cut(judge):
+    """Only a report without `since` has the waits of these jobs."""
+    rows = judge.answers.get("report", by="job")["groups"]
+    for job in judge.jobs_across_cut:
+        own = [each for each in _rows_named_as(job, rows) if time_of(each["created"]) <= judge.cut]
+        yield job, "rows", 1, len(own)
+        for row in own:
+            yield from ((job, *fact) for fact in _check_wait_columns(job, row, judge.truth.now))
 
 
 def _check_row(job, row, window):
     now = window.until
-    waits = row["waitHours"]
     yield "started", near(job.started, job.lag), time_of(row["started"])
     yield "ended", near(job.ended, job.lag), time_of(row["ended"])
     yield "GPUs", job.size * job.pod_gpus, row["exactGpus"]
-    yield "seconds waited", near(total_length([job.first_wait()], now), job.lag), row["waitSeconds"]["max"]
-    for fact, until, hours in (
-        ("seconds until admitted", job.admitted, waits["queue"]),
-        ("seconds until bound", job.bound, waits["queue"] + waits["scheduling"]),
-    ):
-        yield fact, near(min(until, job.ended, now) - job.created, job.lag), hours * HOUR
+    yield "at least", False, row["atLeast"]
+    yield from _check_wait_columns(job, row, now)
     yield "GPU-seconds", near(job.gpu_seconds(window), _gpu_lag(job)), row["gpuHours"] * HOUR
     if job.has_hidden_stop:
         yield "count of stops", _count_range(job.stops), row["stops"]
         return
     yield "stops", dict(Counter(each.cause for each in job.stops)), row["stopsByCause"]
-    waited = total_length(job.waits_after_stops(), now)
-    yield (
-        "seconds waited after stops",
-        near(waited, job.lag * len(job.stops)),
-        row["waitAfterStopsHours"] * HOUR,
-    )
+
+
+def _check_wait_columns(job, row, now):
+    """If the job's past was pruned, and no cache has it, only lower bounds of the sums are known."""
+
+    def expected(seconds, lag):
+        return Between(0, near(seconds, lag).high) if row["atLeast"] else near(seconds, lag)
+
+    true = job.wait_columns(now)
+    yield "seconds waited", expected(_first_wait(job, now), job.lag), row["waitSeconds"]["max"]
+    if not job.has_hidden_stop:
+        waited = expected(true["afterStops"], job.lag * len(job.stops))
+        yield "seconds waited after stops", waited, row["waitAfterStopsHours"] * HOUR
+    if not row["atLeast"]:
+        for column, hours in row["waitHours"].items():
+            yield f"seconds in a column ({column})", near(true[column], job.lag), hours * HOUR
 
 
 def _gpu_lag(job):
@@ -444,5 +556,8 @@ CLUSTER_CHECKS = {
     "plan": check_plan,
     "whatif": check_whatif,
     "refusals": check_refusals,
+    "periods": check_periods,
+    "pruned-story": check_lives_across_cut,
+    "metrics": check_metrics,
 }
 COMMANDS = (*JOB_CHECKS, *CLUSTER_CHECKS)

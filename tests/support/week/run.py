@@ -6,6 +6,7 @@ from random import Random
 
 import pytest
 
+from ganger.api.monitoring.job_metrics import GpuUsage
 from ganger.domain.kube.times import SECOND
 from ganger.exporting.retention import prune
 from ganger.report.caches import build_caches
@@ -62,9 +63,11 @@ def _questions(seed, store, folder):
     """Play the week, and yield what to judge. At each moment, the report is judged in both stores."""
     random = Random(f"judge {seed}")
     path = folder / "week.db"
-    present = set(COMMANDS) - {"why-at"}
+    present = set(COMMANDS) - {"why-at", "periods", "metrics"}
+    week = Week(store, Random(seed))
+    usage = GpuUsage(Cluster.open(store, "default", clock=VirtualClock(0)))
     truths = []
-    for truth in Week(store, Random(seed)).play():
+    for truth in week.play():
         truths.append(truth)
         build_caches(store, "default")
         copy = folder / f"{timestamp(truth.now)}.db"
@@ -72,13 +75,20 @@ def _questions(seed, store, folder):
         first, second = random.sample([("with caches", path), ("without caches", copy)], k=2)
         window = {"since": random.choice(truth.quiet_times[:-1])}
         yield *first, truth, present, window
-        yield *second, truth, {"report"}, window
+        yield *second, truth, {"report", "metrics"}, window | {"usage": usage}
+    yield *first, truth, {"periods"}, window
     yield "in retrospect", path, truths[-2], {"why-at"}, window
     yield *second, truth, {"changes"}, {"since": truth.began}
 
     cut = random.choice(truth.quiet_times[:-1])
     _prune(store, cut, truth.now)
-    yield f"pruned at {timestamp(cut)}", path, truth, present - {"page", "whatif"}, {"since": cut, "cut": cut}
+    copy = folder / "pruned.db"
+    copy_without_caches(store, copy)
+    name, window = f"pruned at {timestamp(cut)}", {"since": cut, "cut": cut}
+    yield name, path, truth, present - {"page", "whatif", "pruned-story"}, window
+    yield f"{name}, without caches", copy, truth, {"report"}, window
+    variant, path = (name, path) if seed % 2 else (f"{name}, without caches", copy)
+    yield variant, path, truth, {"periods", "pruned-story"}, window
 
 
 def _questions_on_operations(seed, store, folder):

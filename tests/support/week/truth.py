@@ -5,13 +5,23 @@ The player of a week writes the fields. All else follows from them by brute forc
 
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
+from itertools import pairwise, zip_longest
 from math import inf
 from typing import NamedTuple
 
 NEVER = inf
+TEARDOWN_S = 11 * 60
+"""A job that loses its Pods, and ends within this time without running again, was not waiting."""
 
 
 class Span(NamedTuple):
+    since: float
+    until: float
+
+
+class TruePeriod(NamedTuple):
+    activity: str
+    """`waiting`, `running`, `suspended` or `teardown`."""
     since: float
     until: float
 
@@ -174,25 +184,44 @@ class TrueJob:
             since = self._first_time_with_enough("running", until)
         return runs
 
-    def first_wait(self):
-        return Span(self.created, min(self.started, self.ended))
+    def periods(self):
+        """Return what the job did from its creation to its end. Unless it ran or was suspended, it waited."""
+        runs = self.runs()
+        pauses = [Span(*each) for each in zip_longest(self.suspensions, self.resumptions, fillvalue=NEVER)]
+        edges = {self.created, self.ended, *(at for each in runs + pauses for at in each if at < self.ended)}
+        periods = []
+        for since, until in pairwise(sorted(edges)):
+            if any(each.since <= since < each.until for each in runs):
+                activity = "running"
+            elif any(each.since <= since < each.until for each in pauses):
+                activity = "suspended"
+            else:
+                activity = "waiting"
+            periods.append(TruePeriod(activity, since, until))
+        if [each.activity for each in periods[-2:]] == ["running", "waiting"]:
+            is_teardown = self.ended - periods[-1].since <= TEARDOWN_S
+            periods[-1] = periods[-1]._replace(activity="teardown" if is_teardown else "waiting")
+        return periods
 
-    def waits(self):
-        """Return the first wait, and those after a stop or a resumption."""
-        stopped = [each.since for each in self.waits_after_stops()]
-        return [self.first_wait(), *self._waits_from(stopped + self.resumptions)]
+    def spans_of(self, activity):
+        return [Span(each.since, each.until) for each in self.periods() if each.activity == activity]
 
-    def waits_after_stops(self):
-        survived = [each for each in self.stops if not each.is_fatal and each.at > self.started]
-        return self._waits_from(each.at for each in survived if self._leaves_too_few(each))
-
-    def _waits_from(self, beginnings):
-        ends = [self.ended, *self.suspensions, *(each.since for each in self.runs())]
-        waits = {}
-        for since in sorted(beginnings):
-            until = min(each for each in ends if each >= since)
-            waits.setdefault(until, Span(since, until))
-        return list(waits.values())
+    def wait_columns(self, now):
+        """Return the seconds in each column of a report. A second is in the first that has not ended."""
+        ends = {
+            "queue": self.admitted,
+            "scheduling": self.bound,
+            "startup": self.started,
+            "afterStops": NEVER,
+        }
+        columns = dict.fromkeys(ends, 0)
+        for since, until in self.spans_of("waiting"):
+            counted = since
+            for column, end in ends.items():
+                reached = max(counted, min(end, until, now))
+                columns[column] += reached - counted
+                counted = reached
+        return columns
 
     def gpu_seconds(self, window):
         lengths = (min(each.released, window.until) - max(each.bound, window.since) for each in self.pods)
