@@ -8,10 +8,12 @@ import pytest
 
 from ganger.domain.kube.times import LATEST
 from support.commands.cli_world import Ganger
+from support.stopped_jobs.cluster import timestamp
 from support.stores.empty_store import open_new_store
 from support.suite.rounds import rounds
+from support.week.answers import Answers
 from support.week.cluster import NODE_COUNT
-from support.week.jobs import Job, QueuedJob
+from support.week.jobs import Job, LabelledGang, QueuedJob
 from support.week.judge import COMMANDS
 from support.week.run import ALL_COMMANDS, judge_store, judge_week
 from support.week.scheduling import settle
@@ -89,3 +91,21 @@ def test_plan_runs_the_load_of_a_week(tmp_path, capsys, monkeypatch, seed):
     assert min(run["jobs"] for run in json.loads(result.out)["runs"]) >= sum(
         not each.is_too_large for each in truth.jobs
     )
+
+
+def test_a_group_of_a_job_is_no_job_of_its_own_if_the_list_begins_in_its_life(tmp_path):
+    with closing(open_new_store(tmp_path / "week.db")) as store:
+        cluster = Week(store, Random(0)).cluster
+        job = LabelledGang(cluster, "train", 2)
+        settle(cluster, [job])
+        cluster.wait(900)
+        since = timestamp(cluster.now - 60)
+        job.suspend()
+        cluster.wait(900)
+        job.resume()
+        settle(cluster, [job])
+        cluster.wait(900)
+        cluster.record_until_now()
+        with closing(Answers(store, cluster.now)) as answers:
+            items = answers.get("periods", since=since, namespace="team")["items"]
+    assert {each["job"] for each in items} == {"Job/team/train", "DaemonSet/team/meter"}

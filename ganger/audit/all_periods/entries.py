@@ -93,10 +93,12 @@ def entries_of(
             memory.read_ahead(chain.from_iterable(map(_known_subjects, some)), roster.state.position)
             for name in some:
                 past = _past_of(cluster, name, roster.state, now)
+                # An object that was gone before its name became that of a job was a part of another job.
+                begins = max(roster.start + 1, name.arrivals[0])
                 jobs += [
                     _Job(name, past, history, changes, give_way)
                     for history in past.excerpt.object_lifetimes
-                    if history.deletion is None or history.events[-1].position > roster.start
+                    if history.deletion is None or history.events[-1].position >= begins
                 ]
                 give_way()
         for job in jobs:
