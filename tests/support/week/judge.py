@@ -239,7 +239,7 @@ def check_metrics(judge):
     pods = [job.pod_gpus for job in jobs for pod in job.pods if pod.bound <= now < pod.released]
     yield None, "allocated GPUs", sum(pods), to_card_count(judge.usage.gpus.allocated.total())
     started = [each for each in jobs if each.started < NEVER]
-    yield None, "started jobs, with the DaemonSet", len(started) + 1, sum(judge.usage.waits.counts)
+    yield None, "started jobs", len(started), sum(judge.usage.waits.counts)
     waited = sum(_first_wait(each, now) for each in started)
     yield (
         None,
