@@ -36,12 +36,12 @@ class PresentWait(NamedTuple):
 
 
 def present_wait_of(case: Case, findings: Sequence[Finding], outlook: Outlook) -> PresentWait:
-    """Take the wait of a job that may have run from its life, as `report` does, and else from its objects."""
+    """Take the wait of a job that may have run or paused from its life, and else from its objects."""
     by_objects = None if is_finished_or_remote(case) else wait_start_of(case, findings[0])
     has_no_job = is_cron_job(case) and len(case.job.parts) == 1
     if outlook is Outlook.IDLE or has_no_job:
         return PresentWait(by_objects, awaits_missing_pods=False)
-    if not (may_have_run(case) or _was_evicted_by_kueue(case)):
+    if not (may_have_run(case) or _was_evicted_by_kueue(case) or _was_resumed(case)):
         return PresentWait(by_objects, awaits_missing_pods=True)
     life, stops = life_of_job(case.cluster, case.state, case.ref)
     is_queued = any(each.stage is Stage.QUEUE and each.is_blocking for each in findings)
@@ -82,6 +82,11 @@ def _pod_wait_start(case: Case, pod: Pod) -> int:
 def _was_evicted_by_kueue(case: Case) -> bool:
     workloads = (workload_of_group(case.state, group) for group in case.job.groups)
     return any(condition_of(workload, "Evicted") for workload in workloads if workload)
+
+
+def _was_resumed(case: Case) -> bool:
+    manifests = (part.manifest for part in case.job.parts if part.manifest)
+    return any(condition_of(each, "Suspended").get("status") == "False" for each in manifests)
 
 
 def may_have_run(case: Case) -> bool:

@@ -123,6 +123,23 @@ def test_job_that_lost_a_pod_waits_from_the_end_of_its_run(is_replaced: bool) ->
     assert f"({gpus['inUse']} in use, {gpus['waiting']} waiting)" in text
 
 
+def test_a_suspension_before_the_first_start_is_no_wait() -> None:
+    (job,) = job_with("whole", "train", 2, suspend=True)
+    resumption = {"type": "Suspended", "status": "False", "lastTransitionTime": _hours_after_creation(2)}
+    resumed = job | {"spec": job["spec"] | {"suspend": False}, "status": {"conditions": [resumption]}}
+    changes = [
+        *added(*node_objects("whole"), job, _created_after(2, node("clock"))),
+        {"type": "MODIFIED", "object": resumed},
+        *added(_created_after(6, node("last"))),
+    ]
+    with _serving(changes) as client:
+        assert " 4h is the longest wait" in Page(client.get("/ui").text).text
+        story = Page(client.get("/ui/namespaces/team/jobs/train").text).text
+        assert "It has waited at least 4h. It was suspended for 2h." in story
+        (row,) = client.get(f"{GANGER_V1}/report?by=job&until={_hours_after_creation(6)}").json()["groups"]
+    assert (row["state"], row["waitSeconds"]["max"]) == ("waiting", 4 * 3_600)
+
+
 def test_pod_that_another_scheduler_refused_stays_unschedulable_after_a_change() -> None:
     stuck = refused(pod("stuck", gpu=8), "0/1 nodes are available: 1 Insufficient nvidia.com/gpu.")
     changes = added(node("small", gpu=1), stuck, _created_after(1, node("new", gpu=8)), pod("untried"))
