@@ -3,6 +3,7 @@
 import csv
 import gzip
 import json
+import re
 
 import pytest
 import yaml
@@ -27,6 +28,22 @@ def test_report_from_a_dump_warns_that_deleted_jobs_are_missing(ganger):
         ["total", "2", "1"],
     ]
     assert "Deleted jobs and Pods are not counted" in printed.err
+
+
+@pytest.mark.slow
+def test_the_state_of_a_job_is_that_of_its_last_period(ganger):
+    printed = ganger("report", "-f", str(DATA / "changes" / "kueue-week.jsonl.zst"), "--by", "job").out
+    states = dict(re.findall(r"Job/(\S+) .*?Z +([a-z]+(?: [a-z]+)?) ", printed))
+    expected = {
+        "audit": "suspended",
+        "notebook": "suspended",
+        "huge": "waiting",
+        "eval-nhbkv": "not running",
+        "steady": "started",
+        "sweep": "ended",
+        "wide": "never started",
+    }
+    assert {name: states[name] for name in expected} == expected
 
 
 @pytest.mark.slow

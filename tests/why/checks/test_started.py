@@ -49,7 +49,8 @@ def test_why_exits_0_only_for_started_jobs_in_real_kubelet_cases(ganger, name):
     assert ganger("log", "import", "watch.json").code == 0
     for source in (("-f", dump(*case["items"])), ()):
         code, out, _ = ganger("why", *case["ask"], "--level", "0", *source)
-        assert (code, "has started" in out) == (case["exit"], not case["exit"]), out
+        verdict = "has succeeded" if name == "healthy-finished" else "has started"
+        assert (code, verdict in out) == (case["exit"], not case["exit"]), out
     listed = ganger("why", "-A", "-f", "dump.json").out
     assert (f"job/team-a/{case['ask'][0].removeprefix('job/')} " in listed) == bool(case["exit"])
 

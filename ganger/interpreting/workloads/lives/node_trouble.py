@@ -10,6 +10,7 @@ import msgspec
 
 from ganger.domain.kube.taints import (
     NO_EXECUTE,
+    NOT_READY_TAINTS,
     Taint,
     deliberate_eviction_keys,
     parse_taint,
@@ -65,14 +66,17 @@ def read_node_trouble(manifest: msgspec.Raw | bytes, before: NodeTrouble, now: i
     """Read a new version of a node. A taint that it had `before` keeps its time."""
     node = _decode_node(manifest)
     spec = node.spec or {}
+    conditions = (node.status and node.status.conditions) or ()
+    ready = next((each for each in conditions if each.get("type") == "Ready"), {})
+    evicting = [each for each in map(parse_taint, spec.get("taints") or ()) if each.effect == NO_EXECUTE]
     lost = None
-    for each in (node.status and node.status.conditions) or ():
-        if each.get("type") == "Ready" and each.get("status") != "True":
-            with suppress(ValueError):  # a file can have any text there; the Pod's own time then counts
-                lost = parse_time_or(each.get("lastTransitionTime"), 0) or None
+    if ready.get("status") == "True":  # Kubernetes removes these taints a moment after the node is back
+        evicting = [each for each in evicting if each.key not in NOT_READY_TAINTS]
+    else:
+        with suppress(ValueError):  # a file can have any text there; the Pod's own time then counts
+            lost = parse_time_or(ready.get("lastTransitionTime"), 0) or None
     known_since = {taint: since for since, taint in before.taints}
-    every = map(parse_taint, spec.get("taints") or ())
-    taints = tuple((known_since.get(each, now), each) for each in every if each.effect == NO_EXECUTE)
+    taints = tuple((known_since.get(each, now), each) for each in evicting)
     return NodeTrouble(bool(spec.get("unschedulable")), taints, lost)
 
 
