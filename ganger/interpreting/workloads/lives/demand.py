@@ -24,7 +24,7 @@ from ganger.interpreting.workloads.trimming.verdicts import ADMITTED, SCHEDULED
 QUEUED_KINDS: Final = (KUEUE_WORKLOAD.name, VOLCANO_POD_GROUP.name, KAI_POD_GROUP.name)
 """A log has each of these objects twice under one key: as it was read, and as a group."""
 
-PARSE_ERRORS: Final = (ValueError, msgspec.DecodeError, CorruptLog)
+PARSE_ERRORS: Final = (ArithmeticError, AttributeError, LookupError, TypeError, ValueError, CorruptLog)
 """The errors that reading an object raises if it does not match its kind."""
 
 _QUEUE_LABEL: Final = "kueue.x-k8s.io/queue-name"
