@@ -196,10 +196,39 @@ def test_reused_name_counts_for_each_of_its_jobs(sqlite_store):
     assert [each.name for each in counts.items] == ["Job/default/monday", "Job/default/tuesday"]
 
 
+def test_pod_of_a_cron_job_has_the_cause_of_its_job(sqlite_store):
+    record = Advising(sqlite_store, node("n1"))
+    worker = pod("nightly-1-abcde", cpu="9")
+    job = {"apiVersion": "batch/v1", "kind": "Job", "spec": {"template": {"spec": worker["spec"]}}}
+    owner = {"apiVersion": "batch/v1", "kind": "CronJob", "name": "nightly", "uid": "c", "controller": True}
+    job["metadata"] = {
+        "name": "nightly-1",
+        "namespace": "default",
+        "uid": "nightly-1",
+        "ownerReferences": [owner],
+    }
+    record.see(job, owned_by("nightly-1", refused(worker)))
+
+    (item,) = explained(record.cluster)
+
+    assert (item.cause.object, item.cause.job) == ("Job/default/nightly-1", "CronJob/default/nightly")
+
+
 def test_pod_without_a_group_has_the_cause_of_its_job():
     with ganger.open(DATA / "recordings/clusters/foreign/jobset/no-room-for-one.jsonl") as cluster:
         (item,) = cluster.rejections(explain=True).items
     assert item.cause_text.startswith("JobSet train: its role workers needs capacity for 3 Pods")
+
+
+def test_refusal_by_a_queue_has_a_period_although_the_job_starts_soon():
+    with ganger.open(DATA / "recordings/clusters/foreign/kueue/preempted.jsonl.zst") as cluster:
+        items = cluster.rejections(explain=True, stage="queue").items
+        assert items
+        for item in items:
+            periods = cluster.story(item.cause.job).life.periods
+            *_, period = (each for each in periods if each.position <= item.position)
+            assert (item.cause.code, item.cause.summary) == (period.cause.code, period.cause.summary)
+            assert item.cause.code in ("queue.preempts", "queue.quotaExceeded")
 
 
 def test_cause_names_the_node_that_cannot_be_used(sqlite_store):

@@ -24,11 +24,15 @@ _POSITION: Final = attrgetter("position")
 
 
 class OwnEvent(NamedTuple):
-    """An event of the waiting job. That of a rejection has its `reasons`, without figures and names."""
+    """An event of the waiting job. A scheduler's rejection has its `reasons`, without figures and names.
+
+    If it `is_refusal`, a rejection by a queue or the API server begins with it.
+    """
 
     position: int
     at: int
     reasons: Hashable = None
+    is_refusal: bool = False
 
 
 class LoggedTriggers(NamedTuple):
@@ -42,7 +46,7 @@ class LoggedTriggers(NamedTuple):
         return (self.events[index] for index in range(first, end))
 
     def rejections_in(self, after: int, last: int) -> Iterator[OwnEvent]:
-        return (each for each in self.events_in(after, last) if each.reasons is not None)
+        return (each for each in self.events_in(after, last) if each.reasons is not None or each.is_refusal)
 
 
 class CutterMemory(NamedTuple):
@@ -80,6 +84,7 @@ class Cutter:
             self._reasons.clear()
         if is_confirmed or (found is not None and found.needs_change):
             self._reasons.update(each.reasons for each in self._triggers.rejections_in(trigger - 1, position))
+            self._reasons.discard(None)
         self.found, self._position = found, position
         self._searched, self._trigger = position, None
 

@@ -22,6 +22,7 @@ from ganger.audit.periods.rest_of_tree import lasting_changes_of_tree, root_abov
 from ganger.audit.periods.sweep import BURST_US, Sweep
 from ganger.audit.periods.victims import PreemptionReports, reported_victims, victims_of_attempts
 from ganger.audit.periods.waits import Wait, WaitPart, cut_waits
+from ganger.audit.refusals.reader import RefusalReader
 from ganger.domain import events as ev
 from ganger.domain.kube.times import LATEST
 from ganger.domain.state.state import State
@@ -231,7 +232,12 @@ class JobOutline:
             events.update(
                 each for each in lasting_changes_of_tree(self.excerpt, root) if each.position > first
             )
-        return sorted(OwnEvent(each.position, each.at, reasons.get(each.position)) for each in events)
+        refusals = RefusalReader(self.excerpt.cluster, list(Stage)).read_containing(self._history.events)
+        refused = {each.position for each in refusals}
+        return sorted(
+            OwnEvent(each.position, each.at, reasons.get(each.position), each.position in refused)
+            for each in events
+        )
 
     def _uncut_periods(self) -> Iterator[Period]:
         """Yield the waits, runs, suspensions and endings. A job that ends at once has a period, too."""

@@ -7,7 +7,7 @@ these triggers. No rejection need follow when a cause passes, so these trigger a
 - the end of a usual delay, if the cause is one that passes with time.
 
 The triggers of one burst share an examination: at its last rejection before a retry, or else at its end.
-A cause that does not outlast its burst gets no part, unless ganger has rejected the job for it.
+A cause that does not outlast its burst gets no part, unless ganger or a queue has rejected the job for it.
 No examination passes over an attempt that has other reasons, so each rejection has the cause of its part.
 
 If a trigger of another job has changed nothing, the next such trigger is put off until `CALM_US` have passed,
@@ -36,7 +36,7 @@ from ganger.domain.state.state import State
 from ganger.history.history import MAX_PAUSE_US
 from ganger.history.times.decisions import end_of_decision, start_of_decision
 from ganger.history.times.moments import Moment
-from ganger.interpreting.findings.codes import Code
+from ganger.interpreting.findings.codes import Code, Trait, codes_with
 from ganger.store.errors import DamagedEvent
 from ganger.store.skipped_damage import left_out_if_unreadable, skip_or_raise
 from ganger.why.case.case import Case
@@ -412,17 +412,21 @@ class _Follower:
         parts.append(WaitPart(trigger, found, has_only_final_fields=is_ahead and bool(parts)))
 
     def _can_replace_cause(self, trigger: Moment) -> bool:
-        """Whether a trigger is in the burst that began the last cause, before ganger rejected the job for it.
+        """Whether a trigger is in the burst that began the last cause, before the job was rejected for it.
 
         An attempt cannot have failed for a cause that came later. A recorded verdict can, since a recorder
-        may see it before the change that led to it.
+        may see it before the change that led to it. For a queue's, that is so if the job seemed to fit.
         """
         part = self.parts[-1]
         if trigger.now - part.first.now > BURST_US:
             return False
-        if self._sweep.cluster.state.is_observe_only or part.examination is None:
+        if part.examination is None:
             return True
-        return not any(self._wait.triggers.rejections_in(part.first.position - 1, trigger.position - 1))
+        rejections = self._wait.triggers.rejections_in(part.first.position - 1, trigger.position - 1)
+        if not self._sweep.cluster.state.is_observe_only:
+            return not any(rejections)
+        seemed_to_fit = part.examination.code in codes_with(Trait.SEEMS_TO_FIT)
+        return seemed_to_fit or not any(each.is_refusal for each in rejections)
 
     def _end_search(self, until: int) -> None:
         if self._search is not None:
@@ -487,7 +491,7 @@ class _Follower:
             each for each in wait.triggers.rejections_in(trigger.position - 1, end) if each.at >= trigger.now
         ]
         if rejections:
-            end = end_of_decision(self._log, self._last_of_round(rejections).position)
+            end = self._end_of_round(rejections)
         elif self._is_repair(trigger):
             return None
         if self._sweep.cluster.state.is_observe_only and end != wait.last:
@@ -502,17 +506,19 @@ class _Follower:
             return Moment(at_once[-1], trigger.now)
         return trigger
 
-    def _last_of_round(self, rejections: Sequence[OwnEvent]) -> OwnEvent:
-        """Return the last of a burst's rejections that share the examination of the first.
+    def _end_of_round(self, rejections: Sequence[OwnEvent]) -> int:
+        """Return where those of a burst's rejections end that share the examination of the first.
 
         A gang's shortest backoff is as long as a burst, and a retry after it may have another cause.
         Another scheduler's reasons become more exact within a burst, but each of ganger's attempts is whole.
         """
         first = rejections[0]
-        shared = (each for each in rejections if each.at - first.at < BURST_US)
-        if self._sweep.cluster.state.is_observe_only:
-            return list(shared)[-1]
-        return list(takewhile(lambda each: each.reasons == first.reasons, shared))[-1]
+        if first.is_refusal:  # the object that reports it follows at the same time
+            return min(self._sweep.times.position_at(first.at), self._wait.last)
+        shared = [each for each in rejections if each.at - first.at < BURST_US]
+        if not self._sweep.cluster.state.is_observe_only:
+            shared = list(takewhile(lambda each: each.reasons == first.reasons, shared))
+        return end_of_decision(self._log, shared[-1].position)
 
     def _put_off(self, trigger: Moment, time: int) -> Moment | None:
         """Return a trigger as if it came at a later time; None if the wait is no longer than that."""
