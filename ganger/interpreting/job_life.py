@@ -72,13 +72,6 @@ class JobLifecycle(msgspec.Struct, array_like=True, gc=False):
             if (field := _FIRST_TIME.get(self.stage)) and getattr(self, field) is None:
                 setattr(self, field, at)
 
-    def forget_reaching_state(self, stage: JobState) -> None:
-        """Undo a wrongly recorded state: clear its timestamp and those of the later states."""
-        self.stage = self.stage if self.stage is JobState.ENDED else min(self.stage, JobState(stage - 1))
-        for each, field in _FIRST_TIME.items():
-            if each >= stage:
-                setattr(self, field, None)
-
     def with_ascending_timestamps(self) -> JobLifecycle:
         """Return a copy with the timestamps clamped into chronological order.
 

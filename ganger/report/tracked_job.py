@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.interpreting.findings.stops import Stop, StopSign
 from ganger.interpreting.gpus.cards import GpuNeed, Gpus
-from ganger.interpreting.job_life import JobLifecycle, JobState, job_state_of
+from ganger.interpreting.job_life import JobLifecycle, JobState
 from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader
 from ganger.interpreting.workloads.lives.account import JobAccount
 from ganger.interpreting.workloads.lives.activity import Activity
@@ -104,6 +104,8 @@ _JOB: Final = BatchJobReader.declared.name
 
 _LOOKS_WITH_FAILED_PODS: Final = 16
 
+_STAGES: Final = {Activity.STARTS: JobState.STARTING, Activity.RUNS: JobState.RUNNING}
+
 
 class TrackedJob(JobAccount[TrackedPart], kw_only=True):
     """A job whose report row can still change, with its Pods.
@@ -163,6 +165,10 @@ class TrackedJob(JobAccount[TrackedPart], kw_only=True):
     @property
     def over(self) -> int | None:
         return None if (reported := self.reported) is None else reported.at
+
+    @property
+    def _is_held(self) -> bool:
+        return self.demands[-1].is_held or self.counts.pods[LifeStage.GATED] > 0
 
     def whole_life(self, stops: Sequence[Stop] = (), *, ran: int | None = None) -> JobLife:
         """Return the job's life. Far from its stops, that may lack deleted Pods."""
@@ -236,7 +242,7 @@ class TrackedJob(JobAccount[TrackedPart], kw_only=True):
         """Decide what follows from the counts and the parts. `now` is the time of the log."""
         self.note_demand(now)
         demand = self.demands[-1]
-        is_held = demand.is_held or self.counts.pods[LifeStage.GATED] > 0
+        is_held = self._is_held
         had_nodes = self.life.bound is not None
         declared_gpus = self._declared_gpus()
         for part in self.parts.values():
@@ -247,7 +253,7 @@ class TrackedJob(JobAccount[TrackedPart], kw_only=True):
         if self.life.started is None:
             self._update_admission(is_held=is_held)
             self._update_first_start(demand)
-        self._update_stage(demand, is_held=is_held)
+        self._update_end(demand, is_held=is_held)
         if self.counts.undated:
             self._estimate_pod_end_times()
         # Once it was bound, Pods not yet created count only while a queue gates the job.
@@ -285,10 +291,9 @@ class TrackedJob(JobAccount[TrackedPart], kw_only=True):
         admitted = max([0, *(part.admitted for part in self.parts.values())])
         if not self.was_queued and (admitted or (is_held and life.bound is None)):
             self.was_queued = True
-            life.stage = JobState.QUEUED
             life.admitted = life.ended = None
         if life.admitted is None and not is_held:
-            life.move_to(JobState.SCHEDULING, admitted or self.changed)
+            life.admitted = admitted or self.changed
 
     def _update_first_start(self, demand: DatedDemand) -> None:
         counts = self.counts
@@ -312,32 +317,21 @@ class TrackedJob(JobAccount[TrackedPart], kw_only=True):
         return counts.pods_in(PLACED) if self.life.bound is None else counts.running
 
     def _take_first_times(self, whole: JobLife) -> None:
-        if whole.bound is not None and self.life.bound is None:
-            self.life.move_to(JobState.STARTING, whole.bound)
-        if whole.started is not None:
-            self.life.move_to(JobState.RUNNING, whole.started)
+        life = self.life
+        life.bound, life.started = life.bound or whole.bound, whole.started
+        life.admitted = life.admitted or life.bound
 
     def _start_of_first_replica(self) -> int | None:
         needs = min((part.needs for part in self.parts.values() if part.is_group and part.needs), default=1)
         lives = [pod.life for pod in self.pods.values()]
         return job_life(lives, [DatedDemand(needs=needs)], created=self.created).started
 
-    def _update_stage(self, demand: DatedDemand, *, is_held: bool) -> None:
-        life = self.life
-        counts = self.counts
-        if not counts.pods_in(UNFINISHED) and (ended := self._end_without_pods(is_held=is_held)) is not None:
-            life.move_to(JobState.ENDED, ended)
-            life.ended = ended
-            return
-        if life.ended is not None and self._has_only_stray_pods(demand):
-            return
-        needed = demand.needs or counts.pods_in(WANTED)
-        placed = counts.pods_in(PLACED) + self.deleted_successes
-        stage = job_state_of(needed, placed, counts.running + self.deleted_successes, is_gated=is_held)
-        if not counts.pods_in(WITH_ROOM) and (counts.pods_in(WANTED) or demand.awaits_pods):
-            stage = min(stage, JobState.SCHEDULING)  # a run is over with its last running Pod
-        reached = JobState.SCHEDULING + (life.bound is not None) + (life.started is not None)
-        life.move_to(min(stage, JobState(reached)), self.changed)  # only `job_life` dates a first step
+    def _update_end(self, demand: DatedDemand, *, is_held: bool) -> None:
+        """Note when the job is gone with its last Pod, or that it goes on."""
+        has_pods = self.counts.pods_in(UNFINISHED) > 0
+        ended = None if has_pods else self._end_without_pods(is_held=is_held)
+        if ended is not None or not self._has_only_stray_pods(demand):
+            self.life.ended = ended
 
     def _has_only_stray_pods(self, demand: DatedDemand) -> bool:
         """Whether a gang has succeeded, and its later Pods are too few for another round."""
@@ -402,11 +396,8 @@ class TrackedJob(JobAccount[TrackedPart], kw_only=True):
         """Mark the job as started if its object reports a run, although the log lacks enough Pods."""
         if self.life.started is not None or (ran := reported_start(self.parts.values())) is None:
             return
-        ended = self.life.ended
         whole = self.whole_life(ran=ran)
         self._take_first_times(whole)
-        if ended is not None:
-            self.life.move_to(JobState.ENDED, ended)
         at = whole.started or ran
         self.accounts.set_wanted_gpus(0, at)
         self.accounts.waiting = [replace(each, end=min(each.end or at, at)) for each in self.accounts.waiting]
@@ -439,7 +430,7 @@ class TrackedJob(JobAccount[TrackedPart], kw_only=True):
             lost=tuple(accounts.lost),
             waiting=tuple(each for each in waiting if each.end is None or each.begin < each.end),
             needs=self.needs,
-            stage=_stage_in(whole.periods[-1], life.stage),
+            stage=self._stage_in(whole.periods[-1]),
             serves=self.serves,
             asks=self.asks,
             labels={**of_namespace, **self.namespace_labels, **self.labels},
@@ -448,9 +439,7 @@ class TrackedJob(JobAccount[TrackedPart], kw_only=True):
             periods=tuple(self.periods_in(whole)),
         )
 
-
-def _stage_in(present: SteadyPeriod, counted: JobState) -> JobState:
-    """Correct the stage of the counts, in which a stopped Pod runs until it is gone."""
-    if present.activity is Activity.RUNS:
-        return JobState.RUNNING
-    return JobState.SCHEDULING if present.is_wait and counted is JobState.RUNNING else counted
+    def _stage_in(self, present: SteadyPeriod) -> JobState:
+        if present.ending is not None or self.life.ended is not None:
+            return JobState.ENDED
+        return _STAGES.get(present.activity, JobState.QUEUED if self._is_held else JobState.SCHEDULING)

@@ -14,7 +14,7 @@ from ganger.domain.objects import COMPOSITE, POD_GROUP, Group
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import creation_time_or
-from ganger.interpreting.job_life import JobState, min_pods_of_tree
+from ganger.interpreting.job_life import min_pods_of_tree
 from ganger.interpreting.workloads.jobs.job_view import root_group_of
 from ganger.interpreting.workloads.jobs.lasting_kinds import is_service
 from ganger.interpreting.workloads.jobs.owners import OwnerMetadata, OwnerRef
@@ -175,7 +175,7 @@ class TrackedParts:
         job = self._filing.find_or_create_job(subject, part.maker)
         part.is_top = job.subject in (short_subject, subject) and job.uid == stored.uid
         if part.is_top and job.counts.placed:
-            job.life.forget_reaching_state(JobState.STARTING)  # only now is it known how many Pods it needs
+            job.life.bound = job.life.started = None  # only now is it known how many Pods it needs
         self._filing.add_member(subject, part, job)
         self._copy_labels_and_gpu_needs_to_job(job, part, manifest, is_update=False)
         self._filing.adopt_early_members(short_subject, stored.uid, job)

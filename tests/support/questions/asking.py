@@ -12,6 +12,7 @@ from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.events.upcasters import encode_event_for_append
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.snapshots.codec import copy_state
+from ganger.store.appending_log import AppendingLog
 from ganger.store.log import EventLog
 from ganger.testing.memory_cluster import MemoryCluster
 from ganger.why.answer.explanation import Explanation
@@ -63,6 +64,7 @@ def named_case(name: str) -> list[Manifest]:
 
 def in_log(memory: MemoryCluster, log: EventLog) -> Cluster:
     """The cluster in `memory` at its time, in the empty `log`."""
+    log = AppendingLog(log.store, log.stream)
     for first, end in pairwise([*memory.batches, len(memory.events) + 1]):
         events = memory.events[first - 1 : end - 1]
         log.append([encode_event_for_append(each.payload, actor="test") for each in events], at=events[0].at)
