@@ -24,13 +24,13 @@ from ganger.domain.errors import CorruptLog, NotFound
 from ganger.domain.events import Event
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.state import State
-from ganger.store.appending_log import AppendingLog
 from ganger.store.background_verifier import BackgroundVerifier
 from ganger.store.engine import Store
 from ganger.store.errors import StoreError, StoreUnavailable, StoreWentBack
 from ganger.store.health import HealthChecker, check_readable, check_writable
 from ganger.store.leases import is_settled
 from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.text.ages import format_duration
 from ganger.whatif.remedy_simulation import RemedySimulator
 from ganger.why.help_cache import HelpCache
@@ -90,9 +90,7 @@ class Clusters(ClusterOpener):
         self._writers = ThreadPoolExecutor(WRITERS, "requests")
         self._opening: dict[str, threading.Lock] = {}
         self._saved = saved
-        self._open = (
-            {} if saved is None else {default: self._start_serving(saved, AppendingLog(store, default))}
-        )
+        self._open = {} if saved is None else {default: self._start_serving(saved, EventLog(store, default))}
         self._closed = False
         self.open(default)
         self.verifier.refresh_marks()
@@ -115,14 +113,14 @@ class Clusters(ClusterOpener):
 
         Raises NotFound if it `must_exist` and has no events, DamageFound if its State cannot be folded.
         """
-        if must_exist and name != self.default and EventLog(self.store, name).head().position == 0:
+        if must_exist and name != self.default and LogReader(self.store, name).head().position == 0:
             raise NotFound(f'clusters "{name}" not found', name=name, kind="clusters")
-        if not CLUSTER_NAME.fullmatch(name) and EventLog(self.store, name).head().position == 0:
+        if not CLUSTER_NAME.fullmatch(name) and LogReader(self.store, name).head().position == 0:
             raise bad_value_error("cluster", name, CLUSTER_NAME_RULE)
         with self._opening.setdefault(name, threading.Lock()):  # others need not wait for a long log
             served = self._open.get(name)
             if served is None:
-                events = AppendingLog(self.store, name, is_followed=True)
+                events = EventLog(self.store, name, is_followed=True)
                 served = self._open[name] = self._start_serving(self._open_view(events), events)
             elif served.log.seen.loss is not None:
                 served.tail.close()
@@ -183,7 +181,7 @@ class Clusters(ClusterOpener):
             if served.log.seen.loss is not None:
                 self.open(served.log.stream)
 
-    def _open_view(self, events: EventLog) -> ClusterView:
+    def _open_view(self, events: LogReader) -> ClusterView:
         cluster = ClusterView.of_log(events, clock=self._clock())
         cluster.load(for_the_past=self.store.read_only, progress=self._raise_if_closed)
         self.verifier.add_log(cluster.log, cluster.log.head().position)
@@ -191,7 +189,7 @@ class Clusters(ClusterOpener):
             _warn_if_log_has_rested(cluster)
         return cluster
 
-    def _start_serving(self, view: ClusterView, events: AppendingLog) -> ServedCluster:
+    def _start_serving(self, view: ClusterView, events: EventLog) -> ServedCluster:
         """Serve `view` to readers. The writers' State is only folded when someone writes."""
         writing = Cluster.of_log(events, clock=view.clock)
         writing.listen(partial(self._keep_up, view))

@@ -18,7 +18,7 @@ from ganger.history.cursors import cursor_after_event, make_cursor, require_unpr
 from ganger.store.chain import StoredEvent
 from ganger.store.engine import Store
 from ganger.store.errors import StoreLocked, StoreUnavailable, StoreWentBack
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.page_size import size_of_event, take_page
 
 MEDIA_TYPE: Final = "text/event-stream"
@@ -111,7 +111,7 @@ def id_frame(cursor: str) -> bytes:
 
 
 async def stream_sse_events(
-    events: EventLog,
+    events: LogReader,
     tail: LogGrowthWaiter,
     after: int,
     subjects: Sequence[str] = (),
@@ -147,7 +147,7 @@ async def stream_sse_events(
 
 
 def _next_frames_and_position(
-    events: EventLog,
+    events: LogReader,
     after: int,
     subjects: Sequence[str],
     types: Sequence[str],
@@ -160,7 +160,7 @@ def _next_frames_and_position(
 
 
 def read_filtered_events(
-    events: EventLog,
+    events: LogReader,
     after: int,
     count: int,
     subjects: Sequence[str],
@@ -181,7 +181,7 @@ def read_filtered_events(
 
 
 def read_filtered_page(
-    events: EventLog,
+    events: LogReader,
     after: int,
     count: int,
     subjects: Sequence[str],
@@ -199,7 +199,7 @@ def read_filtered_page(
 
 
 def _filtered_events(
-    events: EventLog,
+    events: LogReader,
     after: int,
     count: int,
     subjects: Sequence[str],
@@ -232,7 +232,7 @@ def _filtered_events(
 
 
 def iterate_filtered_lines(
-    events: EventLog,
+    events: LogReader,
     after: int,
     subjects: Sequence[str],
     types: Sequence[str],
@@ -259,7 +259,7 @@ def _is_about_any(event: StoredEvent, subjects: Sequence[str]) -> bool:
 
 
 def _events_of_types(
-    events: EventLog, after: int, head: int, count: int, types: Sequence[str]
+    events: LogReader, after: int, head: int, count: int, types: Sequence[str]
 ) -> Iterator[StoredEvent]:
     """Yield the events of the given types in log order: the first `count` of them, and maybe more.
 
@@ -272,7 +272,7 @@ def _events_of_types(
         )
 
 
-def resolve_start_position(events: EventLog, after: int) -> int:
+def resolve_start_position(events: LogReader, after: int) -> int:
     """Return `after`, with 0 replaced by the log's start. Raises Expired if it precedes the log."""
     require_unpruned(events, after)
     return after or events.position_before_start()

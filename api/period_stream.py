@@ -18,7 +18,7 @@ from ganger.domain.errors import Expired
 from ganger.history.cursors import make_cursor
 from ganger.store.bounded_store import BoundedStore
 from ganger.store.errors import DamagedEvent, StoreWentBack
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 
 POLL_S: Final = 1.0
 """Seconds until a follower looks again. An item becomes final by time alone, so no event announces it."""
@@ -56,7 +56,7 @@ class PeriodStreams:
     Streams of one user with the same query also share their pages, once they are at the same place.
     """
 
-    def __init__(self, log: EventLog) -> None:
+    def __init__(self, log: LogReader) -> None:
         self._log = log
         self._turn = asyncio.Lock()
         self._kept: BoundedStore[_Kept] = BoundedStore(_KEPT_BYTES, _size_of)

@@ -22,7 +22,7 @@ from ganger.api.log_stream import LogGrowthWaiter
 from ganger.api.pages.page_cache import PageCache
 from ganger.api.pages.update_pacer import UpdatePacer
 from ganger.domain.errors import CorruptLog
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.worker.cluster_view import ClusterView
 from ganger.worker.requests import RequestBatcher
 
@@ -33,7 +33,7 @@ class ServedCluster:
 
     cluster: ClusterView
     """What readers see. Writers have their own State, in `requests`, so that no read waits for a write."""
-    log: EventLog
+    log: LogReader
     """The log that the followers and the cached answers are about."""
     requests: RequestBatcher
     tail: LogGrowthWaiter

@@ -20,7 +20,7 @@ from ganger.api.concurrency_limits import ConcurrencyLimit
 from ganger.domain.kube.times import SECOND
 from ganger.history.times.moments import Moment
 from ganger.store.bounded_store import BoundedStore
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.worker.clocks import steady_us
 
 REUSE_FACTOR: Final = 20
@@ -37,7 +37,7 @@ MAX_JOBS: Final = 50_000
 class SharedQuestion(NamedTuple):
     """What one request asks. `moment` is that of its arrival, unless the `parameters` name a past moment."""
 
-    log: EventLog
+    log: LogReader
     parameters: Hashable
     access: UserAccess
     moment: Moment

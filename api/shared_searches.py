@@ -28,7 +28,7 @@ from ganger.changes.items import Changes
 from ganger.changes.listing import ChangesSearch
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.times import SECOND
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.worker.clocks import steady_us
 
 IDLE_US: Final = 60 * SECOND
@@ -55,7 +55,7 @@ class Step(NamedTuple):
 class Question(NamedTuple):
     """What one request asks. Only a `reader` with the same `access` may learn anything from its search."""
 
-    log: EventLog
+    log: LogReader
     parameters: Hashable
     reader: str
     access: UserAccess
@@ -155,7 +155,7 @@ class SharedSearches:
             async with asyncio.timeout(seconds):
                 await ended.wait()
 
-    def end_searches_of(self, lost: EventLog) -> None:
+    def end_searches_of(self, lost: LogReader) -> None:
         """End the searches of a log whose store has lost commits, and drop their answers."""
         for search in self._all_searches():
             if search.question.log is lost:

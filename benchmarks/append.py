@@ -20,8 +20,8 @@ from msgspec.structs import replace
 from benchmarks.harness import AS_FAST, Row, median_ratio, sized
 from benchmarks.sample_logs import sample_log
 from ganger.domain.events.envelope import canonical_json
-from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import open_store
+from ganger.store.log import EventLog
 
 APPENDS = sized(250, tiny=5)
 """How many appends a run has."""
@@ -39,7 +39,7 @@ def measure() -> list[Row]:
         closing(open_store(Path(folder) / "log.db", create=True)) as store,
         closing(SQLiteDatastore(f"{folder}/peer.db")) as datastore,
     ):
-        log = AppendingLog(store, "bench", is_followed=True)
+        log = EventLog(store, "bench", is_followed=True)
         recorder = _durable_recorder(datastore)
         transcoder = JSONTranscoder()
         stream = uuid4()

@@ -27,8 +27,8 @@ from ganger.history.timeline import DAY, build_timeline
 from ganger.history.times.moments import Moment
 from ganger.interpreting.describing.queue_listing import list_queue
 from ganger.questions.history_question import HistoryQuestion, read_entry_page
-from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import Store, open_store
+from ganger.store.log import EventLog
 from ganger.store.snapshots import Snapshots
 from ganger.why.question import why
 from ganger.worker.clocks import VirtualClock
@@ -142,7 +142,7 @@ def _make(path: str) -> None:
     """A store with such a log of at least a million events."""
     store = open_store(path, create=True, durable=False)
     clock = VirtualClock(parse_rfc3339(BORN))
-    log, cluster = AppendingLog(store, _STREAM), Cluster.open(store, _STREAM, clock=clock)
+    log, cluster = EventLog(store, _STREAM), Cluster.open(store, _STREAM, clock=clock)
     others = 0
     drafts = sample_log(EVENTS, lambda: others)
     refused = 0
@@ -168,7 +168,7 @@ def _catch_up(cluster: Cluster) -> None:
         cluster.save_snapshot(cluster.state)
 
 
-def _try_those_refused(cluster: Cluster, log: AppendingLog, drafts: Iterator[Draft]) -> int:
+def _try_those_refused(cluster: Cluster, log: EventLog, drafts: Iterator[Draft]) -> int:
     """Schedule large gangs that are due; return how many of `drafts` this used.
 
     A gang of the sample log that is due meanwhile gets its own events.

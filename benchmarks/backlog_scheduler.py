@@ -44,9 +44,9 @@ from ganger.domain.kube.messages import HELD_ROOM_MESSAGE
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.report.cache_fold import report_cache_of
 from ganger.report.caches import MAX_LAG_EVENTS
-from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.testing.manifests import Manifest, node, pod
 from support.api_servers.real_api_server import HOW_TO_INSTALL, has_programs
 from support.api_servers.scripted_api_server import write_kubeconfig
@@ -128,7 +128,7 @@ def sweep(waiting: int) -> Iterator[Sweep]:
             start(command, cwd=folder) as ganger,
         ):
             try:
-                yield Sweep(server, ganger, EventLog(store, "sweep"))
+                yield Sweep(server, ganger, LogReader(store, "sweep"))
             finally:
                 ganger.kill()
 
@@ -142,7 +142,7 @@ def polls(ganger: subprocess.Popen[bytes], what: str) -> Iterator[None]:
     raise RuntimeError(f"the scheduler has not {what}; its exit code is {ganger.returncode}")
 
 
-def first_pass(ganger: subprocess.Popen[bytes], log: EventLog, entities: int) -> tuple[float, float]:
+def first_pass(ganger: subprocess.Popen[bytes], log: LogReader, entities: int) -> tuple[float, float]:
     """The seconds of cpu and of the clock until `entities` have had an attempt in `log`.
 
     They count from its configuration, which a scheduler commits once it has read the cluster.
@@ -166,7 +166,7 @@ def first_pass(ganger: subprocess.Popen[bytes], log: EventLog, entities: int) ->
     return cpu_s(pid_of(ganger)) - cpu, time.perf_counter() - clock
 
 
-def held_node(log: EventLog) -> str:
+def held_node(log: LogReader) -> str:
     """The node of the hold that lasts. Raises if there is none."""
     events = log.events_of_type(NodesHeld.__name__, newest_first=True, limit=1)
     held = next((EVENT_READER.decode_event(each.type, each.line).payload for each in events), None)
@@ -176,7 +176,7 @@ def held_node(log: EventLog) -> str:
 
 
 class Sweep:
-    def __init__(self, server: SweepApiServer, ganger: subprocess.Popen[bytes], log: EventLog) -> None:
+    def __init__(self, server: SweepApiServer, ganger: subprocess.Popen[bytes], log: LogReader) -> None:
         self._server, self._ganger, self._log = server, ganger, log
         self.first_pass_s, _ = first_pass(ganger, log, len(server.waiting))
 
@@ -309,7 +309,7 @@ def _new_pod_while_caches_are_built() -> Row:
         closing(open_store(f"{folder}/record.db", create=True, durable=False)) as store,
     ):
         log, record = (
-            AppendingLog(store, "default"),
+            EventLog(store, "default"),
             JobRecord(UNCACHED_EVENTS, end=int(time.time()) * SECOND),
         )
         record.begin(log, cluster.client.get("/api/v1/namespaces/kube-system").json()["metadata"]["uid"])

@@ -23,8 +23,8 @@ from ganger.domain.events.upcasters import encode_event_for_append
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.interpreting.workloads.jobs.pods_of_jobs import owner_reference
 from ganger.store.append import EventBatch
-from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import open_store
+from ganger.store.log import EventLog
 from ganger.testing.manifests import Manifest, node, pod
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -83,7 +83,7 @@ def prepare_store(folder: str, events: int, jobs: int) -> tuple[str, ...]:
     path = f"{folder}/{events}-{jobs}.db"
     record = JobRecord(events, end=int(time.time()) * SECOND - _HOUR_US)
     with closing(open_store(path, create=True, durable=False)) as store:
-        log = AppendingLog(store, "default")
+        log = EventLog(store, "default")
         record.begin(log, "benchmark")
         record.write(log, range(record.jobs))
         log.append_all(list(_last_hour(Cluster.open(store, "default", clock=VirtualClock(record.end)), jobs)))

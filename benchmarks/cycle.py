@@ -7,8 +7,8 @@ from benchmarks.harness import THE_COST, Row, median_ratio, sized
 from benchmarks.workbench import gang, scratch_store
 from ganger.domain.cycle import decide
 from ganger.domain.events.upcasters import encode_event_for_append
-from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import Store
+from ganger.store.log import EventLog
 from ganger.testing.manifests import Manifest, node
 from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
 from ganger.worker.cluster import Cluster
@@ -45,7 +45,7 @@ def _large_gang(store: Store) -> Row:
             [encode_event_for_append(payload, actor="scheduler") for payload in again.payloads], at=0
         )
 
-    next_log: Callable[[], AppendingLog] = lambda: AppendingLog(store, f"bench-{next(streams)}")  # noqa: E731
+    next_log: Callable[[], EventLog] = lambda: EventLog(store, f"bench-{next(streams)}")  # noqa: E731
     times = 1 / median_ratio(whole_cycle, append_alone, runs=15)
     what = f"decide for {PODS:,} Pods on {NODES:,} nodes, encode, chain, durable commit"
     return Row("P16", what, "the append alone", times, THE_COST)

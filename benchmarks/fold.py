@@ -20,9 +20,9 @@ from eventsourcing.sqlite import SQLiteApplicationRecorder, SQLiteDatastore
 from benchmarks.harness import AS_FAST, Row, median_ratio, sized
 from benchmarks.sample_logs import filled, folded, sample_log
 from ganger.domain.events.envelope import decode_line
-from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 
 EVENTS = sized(1_000_000, tiny=500)
 _BATCH = 10_000
@@ -33,7 +33,7 @@ def measure() -> list[Row]:
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder) / "log.db"
         store = open_store(str(path), create=True, durable=False)
-        log = filled(AppendingLog(store, "bench"), sample_log(EVENTS))
+        log = filled(EventLog(store, "bench"), sample_log(EVENTS))
         ours = partial(folded, log)
 
         def raw_select() -> int:
@@ -66,7 +66,7 @@ class Recorded(DomainEvent):
     payload: dict[str, Any]
 
 
-def _peer(path: Path, log: EventLog) -> tuple[SQLiteApplicationRecorder, Mapper[UUID]]:
+def _peer(path: Path, log: LogReader) -> tuple[SQLiteApplicationRecorder, Mapper[UUID]]:
     """The same events, stored by the peer library."""
     transcoder = JSONTranscoder()
     transcoder.register(UUIDAsHex())

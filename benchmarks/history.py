@@ -18,9 +18,9 @@ from ganger.api.clusters import Clusters
 from ganger.api.served_cluster import ExistingCluster
 from ganger.domain.kube.kinds import NODE
 from ganger.history.history import stored_events_of
-from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import Store
 from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.worker.clocks import SystemClock
 
 EVENTS: Final = sized(200_000, tiny=4_000)
@@ -34,9 +34,9 @@ OLD: Final = "Pod/default/job-000000-0"
 def measure() -> list[Row]:
     """The rows of this module."""
     with scratch_store(durable=False) as store:
-        long = filled(AppendingLog(store, "long"), sample_log(EVENTS))
-        short = filled(AppendingLog(store, "short"), sample_log(EVENTS // TIMES))
-        filled(AppendingLog(store, "one-node"), running(nodes=1, gangs=PAGE // 4))
+        long = filled(EventLog(store, "long"), sample_log(EVENTS))
+        short = filled(EventLog(store, "short"), sample_log(EVENTS // TIMES))
+        filled(EventLog(store, "one-node"), running(nodes=1, gangs=PAGE // 4))
         return [_page(store), _one_object(long, short)]
 
 
@@ -147,7 +147,7 @@ async def _get(app: ASGIApp, path: str, query: bytes) -> bytes:
     return bytes(body)
 
 
-def _one_object(long: EventLog, short: EventLog) -> Row:
+def _one_object(long: LogReader, short: LogReader) -> Row:
     """An index finds the events of an object, however many other events there are."""
 
     def in_long() -> list[Any]:

@@ -29,7 +29,7 @@ from ganger.domain.events.upcasters import encode_event_for_append
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.record.writer import RecordWriter
 from ganger.store.append import EventBatch
-from ganger.store.appending_log import AppendingLog
+from ganger.store.log import EventLog
 from ganger.testing.manifests import Manifest
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -63,12 +63,12 @@ class JobRecord:
         later_events = self.events - self.nodes - self.live_jobs * _START_EVENTS
         return self.live_jobs + later_events // (_START_EVENTS + _END_EVENTS)
 
-    def begin(self, log: AppendingLog, cluster_uid: str) -> None:
+    def begin(self, log: EventLog, cluster_uid: str) -> None:
         """Write the first event, so that a recorder of this cluster can continue the log."""
         cluster = Cluster.open(log.store, log.stream, clock=VirtualClock(self.created_at(0)))
         RecordWriter(cluster, cluster_uid)
 
-    def write(self, log: AppendingLog, jobs: range) -> None:
+    def write(self, log: EventLog, jobs: range) -> None:
         """Append the events from the arrival of these Jobs."""
         batches = self._batches(jobs)
         while some_batches := list(islice(batches, 200)):

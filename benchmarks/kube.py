@@ -19,7 +19,7 @@ from benchmarks.harness import Row, sized
 from benchmarks.workbench import gang, scratch_store, serving
 from ganger.domain.cycle import decide
 from ganger.store.engine import Store, open_store
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.testing.manifests import Manifest, node
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
@@ -129,7 +129,7 @@ def _seconds_over_http() -> float:
         with serving(path) as (_, port):
             start = time.perf_counter()
             asyncio.run(_create_all(port))
-            while sum(1 for _ in EventLog(store, "default").events_of_type("GroupAttempted")) < GANGS:
+            while sum(1 for _ in LogReader(store, "default").events_of_type("GroupAttempted")) < GANGS:
                 time.sleep(0.01)
             seconds = time.perf_counter() - start
         cluster = Cluster.open(store, "default", clock=SystemClock())

@@ -30,8 +30,8 @@ from ganger.exporting.retention import PRUNES_PER_RETENTION
 from ganger.history.timeline import DAY
 from ganger.report.cache_fold import report_cache_of
 from ganger.report.caches import MAX_LAG_EVENTS
-from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import open_store
+from ganger.store.log import EventLog
 from ganger.store.retention.sizes import measure_store_size
 from ganger.testing.manifests import node, pod
 from support.api_servers.real_api_server import HOW_TO_INSTALL, has_programs, wait_until
@@ -111,7 +111,7 @@ class Installation:
             self._location = stack.enter_context(postgres())
         self.run("db", "upgrade")
         store = stack.enter_context(closing(open_store(self._location, create=False, durable=False)))
-        self._log = AppendingLog(store, "default")
+        self._log = EventLog(store, "default")
         uid = cluster.client.get("/api/v1/namespaces/kube-system").json()["metadata"]["uid"]
         self._record = JobRecord(events, end=int(time.time()) * SECOND)
         self._record.begin(self._log, uid)

@@ -21,8 +21,8 @@ from benchmarks.workbench import cpu_s, serving
 from ganger.domain.kube.times import SECOND
 from ganger.exporting.retention import prune
 from ganger.report.caches import build_caches
-from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import open_store
+from ganger.store.log import EventLog
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 
@@ -64,7 +64,7 @@ class _ServedRecord:
         self.costs_s = defaultdict[str, list[float]](list)
         location = str(Path(stack.enter_context(TemporaryDirectory()), "record.db"))
         store = stack.enter_context(closing(open_store(location, create=True, durable=False)))
-        log = AppendingLog(store, "default")
+        log = EventLog(store, "default")
         record = JobRecord(events, end=int(time.time()) * SECOND)
         record.begin(log, "uid")
         record.write(log, range(record.jobs))

@@ -28,7 +28,7 @@ from benchmarks.processes import output_of, start
 from benchmarks.workbench import cpu_s, peak_mib, serving
 from ganger.domain.kube.kinds import POD
 from ganger.store.engine import open_store
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.why.question import why
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
@@ -99,7 +99,7 @@ def _why_s(reader: Cluster, pod: str) -> float:
 class RecorderRun:
     """A recorder that runs, its server, and its log."""
 
-    def __init__(self, folder: Path, server: BusyApiServer, log: EventLog, program: Path) -> None:
+    def __init__(self, folder: Path, server: BusyApiServer, log: LogReader, program: Path) -> None:
         words = "--store log.db --cluster bench record --kubeconfig config".split()
         self._start = partial(start, [program, *words], cwd=folder)
         self._process = self._start()
@@ -184,7 +184,7 @@ def recording(
         for end in (server.shutdown, server.closed.set, server.busy.set):
             stack.callback(end)
         (folder / "config").write_text(_kubeconfig(server.server_port))
-        yield stack.enter_context(closing(RecorderRun(folder, server, EventLog(store, "bench"), program)))
+        yield stack.enter_context(closing(RecorderRun(folder, server, LogReader(store, "bench"), program)))
 
 
 def _kubeconfig(port: int) -> str:

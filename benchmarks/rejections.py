@@ -21,8 +21,8 @@ from examples import demo
 from ganger.audit.rejection_causes.waits import WaitExaminer
 from ganger.audit.rejection_items import RejectionPage
 from ganger.audit.rejections import Paging, RejectionFilter, count_rejections, list_rejections
-from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import Store
+from ganger.store.log import EventLog
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 
@@ -80,7 +80,7 @@ def _replay_demo() -> None:
 
 def write_record(store: Store, events: int) -> Cluster:
     """Fill a store with the first `events` events of this record."""
-    log = AppendingLog(store, "default")
+    log = EventLog(store, "default")
     batches = recorded_jobs(nodes=sized(1_000, tiny=10), live_gangs=sized(750, tiny=7))
     while log.head().position < events:
         log.append_all(list(islice(batches, 20)))

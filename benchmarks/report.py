@@ -18,8 +18,8 @@ from benchmarks.sample_logs import folded, gpu_jobs
 from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT, encode_state
 from ganger.report.projection import build_projection
 from ganger.report.report import build_report
-from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import open_store
+from ganger.store.log import EventLog
 from ganger.store.snapshots import Snapshots
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -35,7 +35,7 @@ def measure() -> list[Row]:
         tempfile.TemporaryDirectory() as folder,
         closing(open_store(str(Path(folder) / "log.db"), create=True, durable=False)) as store,
     ):
-        log, batches, jobs = AppendingLog(store, "bench"), gpu_jobs(), 0
+        log, batches, jobs = EventLog(store, "bench"), gpu_jobs(), 0
 
         def add(more: int) -> None:
             nonlocal jobs

@@ -31,8 +31,8 @@ from ganger.domain.reducer import fold
 from ganger.domain.scheduler_version import SCHEDULER
 from ganger.domain.state.state import State
 from ganger.store.append import EventBatch
-from ganger.store.appending_log import AppendingLog
 from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 
 GANG = 4
 EVENTS_A_GANG = 2 + 3 * GANG
@@ -115,14 +115,14 @@ def _verdicts(gang: int, nodes: int, at: int) -> Iterator[VerdictObserved]:
     yield verdict(condition="PodGroupInitiallyScheduled", subject=f"PodGroup/default/{name}", uid=_uid(name))
 
 
-def filled(log: AppendingLog, drafts: Iterator[Draft]) -> AppendingLog:
+def filled(log: EventLog, drafts: Iterator[Draft]) -> EventLog:
     """`log`, with `drafts` appended in large batches."""
     while batch := list(islice(drafts, 10_000)):
         log.append(batch, at=0)
     return log
 
 
-def folded(log: EventLog) -> State:
+def folded(log: LogReader) -> State:
     return fold(State(), (EVENT_READER.decode_event(event.type, event.line) for event in log.read()))
 
 

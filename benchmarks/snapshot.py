@@ -12,7 +12,7 @@ from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.store.append import EventBatch
-from ganger.store.appending_log import AppendingLog
+from ganger.store.log import EventLog
 from ganger.store.snapshots import Snapshots
 
 NODES: Final = sized(5_000, tiny=10)
@@ -23,7 +23,7 @@ _AT_ONCE: Final = 500
 def measure() -> list[Row]:
     """The rows of this module."""
     with scratch_store(durable=False) as store:
-        log, snapshots = AppendingLog(store, "bench"), Snapshots(store, "bench", format=SNAPSHOT_FORMAT)
+        log, snapshots = EventLog(store, "bench"), Snapshots(store, "bench", format=SNAPSHOT_FORMAT)
         _fill(log)
         state, weight = _weighed(log)
         head = log.head()
@@ -44,7 +44,7 @@ def measure() -> list[Row]:
     ]
 
 
-def _fill(log: AppendingLog) -> None:
+def _fill(log: EventLog) -> None:
     """Append the nodes in one batch, then one batch for each gang."""
     clock = count(parse_rfc3339(BORN), SECOND)
     drafts = running(NODES, PODS // GANG)
@@ -54,7 +54,7 @@ def _fill(log: AppendingLog) -> None:
         log.append_all(batches)
 
 
-def _weighed(log: AppendingLog) -> tuple[State, int]:
+def _weighed(log: EventLog) -> tuple[State, int]:
     """A State, and its size in memory in bytes."""
     gc.collect()
     tracemalloc.start()

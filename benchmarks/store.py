@@ -21,8 +21,8 @@ from benchmarks.harness import AS_FAST, Row, median_ratio, sized
 from benchmarks.sample_logs import sample_log
 from ganger.domain.events.envelope import Draft, canonical_json
 from ganger.store.append import EventBatch, PendingAppends
-from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import Store, open_store, upgrade_store
+from ganger.store.log import EventLog
 from ganger.store.rows import RowsToWrite, StreamRow
 from ganger.testing.manifests import Manifest, pod
 from ganger.worker.clocks import SystemClock
@@ -114,7 +114,7 @@ def _end_to_end(folder: Path) -> Row:
     recorder.create_table()
     work = [[(draft, msgspec.json.decode(draft.payload)) for draft in drafts] for drafts in _batches(60)]
     for_us, for_them = itertools.cycle(work), itertools.cycle(work)
-    log = AppendingLog(store, "s")
+    log = EventLog(store, "s")
     peer = _Peer(recorder)
 
     head = 0
@@ -182,7 +182,7 @@ def _requests(folder: Path) -> Row:
 def _copy(url: str) -> Row:
     """Bulk append on PostgreSQL."""
     store = _postgres_store(url, "p4")
-    log = AppendingLog(store, "s")
+    log = EventLog(store, "s")
     # Its server-side function: by default it sends a pipeline, which hangs with batches of this size.
     peer = _postgres_peer(url, "p4_peer", enable_db_functions=True)
     work = list(_batches(60))
@@ -207,7 +207,7 @@ def _copy(url: str) -> Row:
 def _single(url: str) -> Row:
     """One event in each transaction."""
     store = _postgres_store(url, "p5")
-    log = AppendingLog(store, "s")
+    log = EventLog(store, "s")
     peer = _postgres_peer(url, "p5_peer")
     drafts = next(_batches(1))[:SINGLES]
 

@@ -17,9 +17,9 @@ from benchmarks.harness import THE_COST, Row, sized
 from benchmarks.job_record import JobRecord
 from benchmarks.processes import output_of
 from benchmarks.sample_logs import filled, sample_log
-from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import open_store
 from ganger.store.files.archive import export_log
+from ganger.store.log import EventLog
 from support.objects.build import VIRTUAL_START_US
 
 EVENTS: Final = sized(100_000, tiny=500)
@@ -81,7 +81,7 @@ def _ratio(kind: str, baseline: Path) -> float:
 def _write_log(kind: str, folder: Path) -> Path:
     exported = folder / "log.jsonl"
     with closing(open_store(folder / "log.db", create=True, durable=False)) as store:
-        log = AppendingLog(store, "default")
+        log = EventLog(store, "default")
         if kind == "recorded":
             record = JobRecord(EVENTS, VIRTUAL_START_US)
             record.begin(log, "cluster")

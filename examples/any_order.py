@@ -14,7 +14,7 @@ from hypothesis.stateful import run_state_machine_as_test
 
 from ganger.store.catalog import stream_names
 from ganger.store.engine import open_store
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.testing import ClusterMachine, Processes
 
 SETTINGS = settings(
@@ -41,5 +41,5 @@ if __name__ == "__main__":
     with TemporaryDirectory() as folder, closing(open_store(f"{folder}/test.db", create=True)) as store:
         with Processes(("1", "random")) as processes:
             run_state_machine_as_test(lambda: ReportingMachine(store, processes=processes), settings=SETTINGS)
-        events = [EventLog(store, name).head().position for name in stream_names(store)]
+        events = [LogReader(store, name).head().position for name in stream_names(store)]
     print(f"passed: {len(events)} clusters, {sum(events)} events")

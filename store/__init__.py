@@ -1,6 +1,6 @@
 """The event log in SQL: append, read, hash chain, snapshots, leases, files.
 
-Start with `log.py`, then `appending_log.py` and `append.py`.
+Start with `log_reader.py`, then `log.py` and `append.py`.
 """
 
 # In a clone, Python also finds this folder by its short name, and would load a second copy of each class.

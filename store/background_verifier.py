@@ -15,7 +15,7 @@ from ganger.store.damage import mark_damage, mark_damage_in, mark_suspected_dama
 from ganger.store.damage_marks import DamageMark, read_marks_of_damaged_logs
 from ganger.store.engine import Store
 from ganger.store.errors import StoreDamaged, StoreError
-from ganger.store.log import PAGE, EventLog
+from ganger.store.log_reader import PAGE, LogReader
 from ganger.store.subject_index import SubjectIndexChecker, rebuild_subject_index
 
 IDLE_S: Final = 2.0
@@ -63,9 +63,9 @@ class BackgroundVerifier:
         self._closed.set()
         self._thread.join()
 
-    def add_log(self, log: EventLog, until: int) -> None:
+    def add_log(self, log: LogReader, until: int) -> None:
         """Have the events of `log` up to position `until` verified, and then its index."""
-        self._indexes[log.stream] = SubjectIndexChecker(EventLog(self._store, log.stream))
+        self._indexes[log.stream] = SubjectIndexChecker(LogReader(self._store, log.stream))
         self._unverified[log.stream] = range(log.position_before_start(), until)
 
     def count_unverified_events(self) -> dict[str, int]:
@@ -118,7 +118,7 @@ class BackgroundVerifier:
         name = next((name for name, count in self.count_unverified_events().items() if count), None)
         if name is None:
             return False
-        log, positions = EventLog(self._store, name), self._unverified[name]
+        log, positions = LogReader(self._store, name), self._unverified[name]
         after = max(positions.start, log.position_before_start())
         until = min(after + PAGE, positions.stop)
         index = self._indexes[name]
@@ -130,7 +130,7 @@ class BackgroundVerifier:
         self._unverified[name] = range(until, positions.stop)
         return True
 
-    def _verify_index(self, log: EventLog, index: SubjectIndexChecker) -> None:
+    def _verify_index(self, log: LogReader, index: SubjectIndexChecker) -> None:
         try:
             damage = index.find_damage(self._rest_and_mark_damage)
             if damage is None:
@@ -157,7 +157,7 @@ class BackgroundVerifier:
             return
         self._recheck_at = time.monotonic() + RETRY_S
         for name, known in self._unstored.copy().items():
-            log = EventLog(self._store, name)
+            log = LogReader(self._store, name)
             mark = mark_damage(log, [each.first for each in known.found] or None)
             if mark == log.read_damage_mark():
                 self.refresh_marks()

@@ -8,11 +8,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 
 from ganger.store.append import PendingAppends
-from ganger.store.appending_log import ExtraWrite
 from ganger.store.chain import LogHead, StoredEvent
 from ganger.store.continued_log import ContinuedLog
 from ganger.store.errors import StoreError
-from ganger.store.log import EventLog
+from ganger.store.log import ExtraWrite
+from ganger.store.log_reader import LogReader
 from ganger.store.rows import StreamRow
 from ganger.store.snapshots import LoadedSnapshot, Snapshot, Snapshots
 
@@ -23,7 +23,7 @@ class Branch(ContinuedLog):
     `base` is the last common event. Raises StoreError if the trunk has no such position.
     """
 
-    def __init__(self, trunk: EventLog, position: int) -> None:
+    def __init__(self, trunk: LogReader, position: int) -> None:
         super().__init__(trunk, position)
         self.base = _log_head_at_position(trunk, position)
         self._row = StreamRow(id=0, position=position, hash=self.base.hash, at_us=self.base.at)
@@ -34,7 +34,7 @@ class Branch(ContinuedLog):
 
     @contextmanager
     def transaction(self, alongside: ExtraWrite | None = None) -> Iterator[PendingAppends]:
-        """Append as `AppendingLog.transaction` does, in memory. Idempotency keys are not remembered."""
+        """Append as `EventLog.transaction` does, in memory. Idempotency keys are not remembered."""
         assert alongside is None, "a branch has no database"
         unwritten = PendingAppends(self.stream, self._row, self._ids, lambda _key: None)
         yield unwritten
@@ -75,7 +75,7 @@ class BranchSnapshots(Snapshots):
         return super().load(at_or_before) if self._has_older else LoadedSnapshot(None)
 
 
-def _log_head_at_position(trunk: EventLog, position: int) -> LogHead:
+def _log_head_at_position(trunk: LogReader, position: int) -> LogHead:
     before_first = trunk.head_before_start()
     if position == before_first.position:
         return before_first

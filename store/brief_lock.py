@@ -6,11 +6,11 @@ from contextlib import contextmanager
 
 from sqlalchemy import Connection
 
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 
 
 @contextmanager
-def lock_stream_briefly(log: EventLog) -> Iterator[Connection]:
+def lock_stream_briefly(log: LogReader) -> Iterator[Connection]:
     """Lock the stream for one transaction, then sleep equally long so that other processes can write.
 
     SQLite does not queue the processes that wait for its lock.

@@ -8,13 +8,13 @@ from itertools import chain, islice
 
 from ganger.store.beginnings import LogStart
 from ganger.store.chain import CheckedEvent, LogHead, StoredEvent
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 
 
-class ContinuedLog(EventLog, ABC):
+class ContinuedLog(LogReader, ABC):
     """The log `trunk` up to `position`, followed by the events of a subclass. It hides later trunk events."""
 
-    def __init__(self, trunk: EventLog, position: int) -> None:
+    def __init__(self, trunk: LogReader, position: int) -> None:
         self.trunk = trunk
         self._branch_point = position
         self._init_stream_state(trunk.stream)

@@ -27,7 +27,7 @@ from ganger.store.damage_marks import (
 )
 from ganger.store.engine import Store
 from ganger.store.errors import DamagedEvent, DamageFound, MarkedAsDamaged, StoreDamaged, StoreError
-from ganger.store.log import PAGE, EventLog
+from ganger.store.log_reader import PAGE, LogReader
 from ganger.store.snapshots import Snapshots
 from ganger.store.verify import OnEvent, find_damage, ignore_event, verify_events_after
 
@@ -39,7 +39,7 @@ _NOT_MARKED: Final = (
 logger = logging.getLogger("ganger.store")
 
 
-def require_no_harm(log: EventLog) -> None:
+def require_no_harm(log: LogReader) -> None:
     """Raise MarkedAsDamaged if the log is marked to refuse writes."""
     harm = log.read_harm()
     if harm is not None:
@@ -47,7 +47,7 @@ def require_no_harm(log: EventLog) -> None:
 
 
 @contextmanager
-def remember_damage(log: EventLog) -> Iterator[None]:
+def remember_damage(log: LogReader) -> Iterator[None]:
     """Mark `log` if the block finds it damaged, and raise DamageFound, which names the way out."""
     try:
         yield
@@ -70,7 +70,7 @@ def remember_damage(log: EventLog) -> Iterator[None]:
 
 
 def mark_damage_in(
-    log: EventLog, *, after: int = 0, until: int | None = None, on_event: OnEvent = ignore_event
+    log: LogReader, *, after: int = 0, until: int | None = None, on_event: OnEvent = ignore_event
 ) -> DamageMark:
     """Verify a part of the log, by default all of it. Return the mark if the part is damaged."""
     try:
@@ -89,14 +89,14 @@ def mark_suspected_damage(
     store.suspected_damage.difference_update(suspected)
     marks = {}
     for name in sorted({stream for stream, _ in suspected}):
-        log = EventLog(store, name)
+        log = LogReader(store, name)
         mark = known.get(name) or log.read_damage_mark()
         if new := [each for stream, each in suspected if stream == name and not mark.has_position(each)]:
             marks[name] = mark_damage(log, new)
     return marks
 
 
-def mark_damage(log: EventLog, positions: Collection[int] | None) -> DamageMark:
+def mark_damage(log: LogReader, positions: Collection[int] | None) -> DamageMark:
     """Check suspected positions, or the whole log for None, and add their damage to the log's mark.
 
     A new connection checks them: the first read may have been wrong, or from before a repair or a failover.
@@ -107,11 +107,11 @@ def mark_damage(log: EventLog, positions: Collection[int] | None) -> DamageMark:
     return mark
 
 
-def _assess_and_store(log: EventLog, positions: Collection[int] | None) -> DamageMark:
+def _assess_and_store(log: LogReader, positions: Collection[int] | None) -> DamageMark:
     if log.store.older_revision is None:  # older tables have no place for the mark
         try:
             with closing(log.store.open_writable_twin()) as store:
-                current = EventLog(store, log.stream)
+                current = LogReader(store, log.stream)
                 mark = _assess(current, positions)
                 _add_to_stored_mark(current, mark)
                 return mark
@@ -120,7 +120,7 @@ def _assess_and_store(log: EventLog, positions: Collection[int] | None) -> Damag
     return _assess(log, positions)
 
 
-def damage_of(log: EventLog, faults: Iterable[CorruptLog]) -> tuple[Damage, ...]:
+def damage_of(log: LogReader, faults: Iterable[CorruptLog]) -> tuple[Damage, ...]:
     """Return the damage that is found now. A fault without a position is one of the log's start."""
     now = time.time_ns() // 1000
     found = []
@@ -130,7 +130,7 @@ def damage_of(log: EventLog, faults: Iterable[CorruptLog]) -> tuple[Damage, ...]
     return join_adjacent(found)
 
 
-def find_harm(log: EventLog) -> str | None:
+def find_harm(log: LogReader) -> str | None:
     """Return the fault that keeps the present state from being built of intact events; None if none does."""
     try:
         with log.consistent_view() as now:
@@ -145,14 +145,14 @@ def find_harm(log: EventLog) -> str | None:
     return None
 
 
-def require_intact_events(log: EventLog, positions: Iterable[int]) -> None:
+def require_intact_events(log: LogReader, positions: Iterable[int]) -> None:
     """Raise DamagedEvent for the first of these events that is damaged."""
     wanted = sorted(positions)
     for first in range(0, len(wanted), PAGE):
         log.events_at_positions(wanted[first : first + PAGE])
 
 
-def _load_newest_state(log: EventLog) -> State:
+def _load_newest_state(log: LogReader) -> State:
     snapshots = Snapshots(log.store, log.stream, format=SNAPSHOT_FORMAT)
     for position in snapshots.positions():  # `load` would delete snapshots that a salvage can use
         body, _ = snapshots.read_body_or_fault(position)
@@ -162,7 +162,7 @@ def _load_newest_state(log: EventLog) -> State:
     return State() if start is None else decode_state(start.state.state)
 
 
-def _assess(log: EventLog, positions: Collection[int] | None) -> DamageMark:
+def _assess(log: LogReader, positions: Collection[int] | None) -> DamageMark:
     known = log.read_damage_mark()
     try:
         found = damage_of(log, _find_damage_at(log, positions))
@@ -173,7 +173,7 @@ def _assess(log: EventLog, positions: Collection[int] | None) -> DamageMark:
     return known.joined_with(DamageMark(known.harm or find_harm(log), found))
 
 
-def _find_damage_at(log: EventLog, positions: Collection[int] | None) -> Iterator[CorruptLog]:
+def _find_damage_at(log: LogReader, positions: Collection[int] | None) -> Iterator[CorruptLog]:
     if positions is None:
         yield from find_damage(log)
         return
@@ -184,7 +184,7 @@ def _find_damage_at(log: EventLog, positions: Collection[int] | None) -> Iterato
             yield from find_damage(log, after=max(0, position - 2), until=checked)
 
 
-def _add_to_stored_mark(log: EventLog, new: DamageMark) -> None:
+def _add_to_stored_mark(log: LogReader, new: DamageMark) -> None:
     if new == log.read_damage_mark():
         return
     if new.harm is not None:  # by itself, since a role may have the right to this column alone

@@ -177,7 +177,7 @@ class Store:
         return twin
 
     def stream_reader(self, stream: str) -> StreamReader:
-        """Return the stream's SQL reader, so that EventLog need not import SQLAlchemy."""
+        """Return the stream's SQL reader, so that LogReader need not import SQLAlchemy."""
         return StreamReader(stream)
 
     def erase_deleted_rows(self) -> str | None:

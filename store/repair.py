@@ -10,7 +10,7 @@ from ganger.store.chain import LogHead
 from ganger.store.damage import damage_of, find_harm, mark_damage, remember_damage
 from ganger.store.damage_marks import DamageMark, read_mark, write_found_damage, write_harm
 from ganger.store.errors import StoreError
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.report_cache import replace_checkpoint
 from ganger.store.subject_index import SubjectIndexChecker, rebuild_subject_index
 from ganger.store.tables import samples, snapshots
@@ -28,7 +28,7 @@ class Inspection(NamedTuple):
     """Whether the log has lost its mark, and with it the caches that may have taken in the damage."""
 
 
-def verify_and_update_mark(log: EventLog, progress: Progress | None = None) -> Inspection:
+def verify_and_update_mark(log: LogReader, progress: Progress | None = None) -> Inspection:
     """Verify the whole log with its index, and make the mark say what is damaged now.
 
     Raises DamageFound if the database cannot read its file, and CorruptLog for an index that stays damaged.
@@ -54,7 +54,7 @@ def verify_and_update_mark(log: EventLog, progress: Progress | None = None) -> I
     return Inspection(head, mark, rebuilt, was_repaired=known.is_damaged and not mark.is_damaged)
 
 
-def _replace_mark(log: EventLog, old: DamageMark, new: DamageMark) -> None:
+def _replace_mark(log: LogReader, old: DamageMark, new: DamageMark) -> None:
     if log.store.older_revision is not None:
         if new.is_damaged:
             return

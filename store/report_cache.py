@@ -21,7 +21,7 @@ from sqlalchemy import Connection, delete, insert, select
 
 from ganger.store.brief_lock import lock_stream_briefly
 from ganger.store.databases.queries import fetch_value
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.snapshots import ZSTD_LEVEL
 from ganger.store.stream_reader import STREAM_ID
 from ganger.store.tables import beginnings, events, streams
@@ -66,7 +66,7 @@ class ReportCache:
     `begins` is the position before the log's first event. `format` is the version of the caller's encoding.
     """
 
-    def __init__(self, log: EventLog, *, begins: int, format: int) -> None:  # noqa: A002 — the word for it
+    def __init__(self, log: LogReader, *, begins: int, format: int) -> None:  # noqa: A002 — the word for it
         self.log = log
         self.begins = begins
         self._format = format
@@ -194,7 +194,7 @@ def _block_number(body: bytes) -> int:
     return int.from_bytes(hashlib.sha256(body).digest()[:8]) >> 1
 
 
-def _stream_id(connection: Connection, log: EventLog) -> int:
+def _stream_id(connection: Connection, log: LogReader) -> int:
     return fetch_value(connection, STREAM_ID, stream=log.stream) or 0
 
 

@@ -1,4 +1,4 @@
-"""The SELECT statements of an event log. `log.py` has its transactions, pages and checks."""
+"""The SELECT statements of an event log. `log_reader.py` has its transactions, pages and checks."""
 
 import sys
 from bisect import bisect_right

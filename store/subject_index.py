@@ -21,7 +21,7 @@ from ganger.domain.events.envelope import Envelope, decode_line
 from ganger.store.brief_lock import lock_stream_briefly
 from ganger.store.chain import StoredEvent
 from ganger.store.errors import StoreError
-from ganger.store.log import MAX_POSITION, PAGE, EventLog
+from ganger.store.log_reader import MAX_POSITION, PAGE, LogReader
 from ganger.store.tables import objects, streams, subjects
 
 Rest = Callable[[], None]
@@ -65,7 +65,7 @@ class SubjectIndexChecker:
     Give it the events up to the log's present head, and then call `find_damage`. The log may grow meanwhile.
     """
 
-    def __init__(self, log: EventLog) -> None:
+    def __init__(self, log: LogReader) -> None:
         self._log = log
         self._head = log.head().position
         self._balances = Counter[int]()
@@ -97,11 +97,11 @@ class SubjectIndexChecker:
         return {span for span, balance in balances.items() if balance}
 
 
-def rebuild_subject_index(log: EventLog, damage: IndexDamage, rest: Rest = _never_rest) -> None:
+def rebuild_subject_index(log: LogReader, damage: IndexDamage, rest: Rest = _never_rest) -> None:
     """Make the index agree with the events. Raises CorruptLog if the store does not allow that."""
     try:
         with closing(log.store.open_writable_twin()) as store:
-            writable = EventLog(store, log.stream)
+            writable = LogReader(store, log.stream)
             _correct_object_counts(writable)
             # Until now, writers may have used wrong ids. An object with a shared id can be in any span.
             since = 0 if _delete_objects_with_shared_ids(writable) else damage.head
@@ -120,7 +120,7 @@ def delete_index_entries(connection: Connection, stream_id: int, entries: Sequen
         connection.execute(statement, _entry_rows(stream_id, entries))
 
 
-def _find_wrong_entry(log: EventLog, spans: Collection[int], rest: Rest) -> CorruptLog | None:
+def _find_wrong_entry(log: LogReader, spans: Collection[int], rest: Rest) -> CorruptLog | None:
     positions = (
         position
         for missing, surplus in _find_differences(log, spans, rest)
@@ -132,7 +132,7 @@ def _find_wrong_entry(log: EventLog, spans: Collection[int], rest: Rest) -> Corr
     return CorruptLog("the index by subject differs from the subjects of the line", position=first)
 
 
-def _find_wrong_object_ids(log: EventLog, head: int) -> CorruptLog | None:
+def _find_wrong_object_ids(log: LogReader, head: int) -> CorruptLog | None:
     claimed = select(streams.c.objects, streams.c.forgotten).where(streams.c.name == log.stream)
     with log.store.read_transaction() as connection:
         stream_id = _stream_id(connection, log)
@@ -147,7 +147,7 @@ def _find_wrong_object_ids(log: EventLog, head: int) -> CorruptLog | None:
     return None
 
 
-def _find_differences(log: EventLog, spans: Collection[int], rest: Rest) -> Iterator[_Difference]:
+def _find_differences(log: LogReader, spans: Collection[int], rest: Rest) -> Iterator[_Difference]:
     """Yield what is wrong in these spans, a page at a time."""
     if not spans:
         return
@@ -164,7 +164,7 @@ def _find_differences(log: EventLog, spans: Collection[int], rest: Rest) -> Iter
             yield _Difference(surplus=surplus)
 
 
-def _find_missing(log: EventLog, positions: Sequence[int]) -> list[_Mention]:
+def _find_missing(log: LogReader, positions: Sequence[int]) -> list[_Mention]:
     """Return the subjects of the events at these sorted positions for which the index has no entry."""
     mentions, _ = _read_mentions(log, positions)
     expected = _entries_of(log, mentions)
@@ -175,7 +175,7 @@ def _find_missing(log: EventLog, positions: Sequence[int]) -> list[_Mention]:
     return [mention for mention, entry in zip(mentions, expected, strict=True) if entry not in stored]
 
 
-def _find_surplus(log: EventLog, entries: Sequence[_Entry]) -> list[_Entry]:
+def _find_surplus(log: LogReader, entries: Sequence[_Entry]) -> list[_Entry]:
     """Return the entries that are in the index, although there is no such event with such a subject."""
     surplus: list[_Entry] = []
     for positions in log.pages_of_positions(sorted({position for position, _ in entries})):
@@ -185,7 +185,7 @@ def _find_surplus(log: EventLog, entries: Sequence[_Entry]) -> list[_Entry]:
     return _still_stored(log, surplus)
 
 
-def _still_stored(log: EventLog, entries: Sequence[_Entry]) -> list[_Entry]:
+def _still_stored(log: LogReader, entries: Sequence[_Entry]) -> list[_Entry]:
     """Leave out the entries that a prune has deleted since they were read."""
     if not entries:
         return []
@@ -198,7 +198,7 @@ def _still_stored(log: EventLog, entries: Sequence[_Entry]) -> list[_Entry]:
         ]
 
 
-def _read_mentions(log: EventLog, positions: Sequence[int]) -> tuple[list[_Mention], set[int]]:
+def _read_mentions(log: LogReader, positions: Sequence[int]) -> tuple[list[_Mention], set[int]]:
     """Return the subjects of the intact events at these positions, and the positions of unreadable events.
 
     An event is unreadable if it is damaged, or if a prune has yet to delete it and it cannot be checked.
@@ -214,7 +214,7 @@ def _read_mentions(log: EventLog, positions: Sequence[int]) -> tuple[list[_Menti
     return mentions, unreadable
 
 
-def _entries_of(log: EventLog, mentions: Sequence[_Mention]) -> list[_Entry]:
+def _entries_of(log: LogReader, mentions: Sequence[_Mention]) -> list[_Entry]:
     """Return the entry that the index should have for each mention."""
     named = sorted({subject for _, subject in mentions})
     with log.store.read_transaction() as connection:
@@ -222,7 +222,7 @@ def _entries_of(log: EventLog, mentions: Sequence[_Mention]) -> list[_Entry]:
     return [(position, ids.get(subject, _NO_ID)) for position, subject in mentions]
 
 
-def _read_position_pages(log: EventLog, spans: Iterable[int], rest: Rest) -> Iterator[Sequence[int]]:
+def _read_position_pages(log: LogReader, spans: Iterable[int], rest: Rest) -> Iterator[Sequence[int]]:
     """Yield the positions in these spans at which there are events, in order."""
     head = log.head().position
     for span in sorted(spans):
@@ -232,7 +232,7 @@ def _read_position_pages(log: EventLog, spans: Iterable[int], rest: Rest) -> Ite
             rest()
 
 
-def _read_entry_pages(log: EventLog, rest: Rest) -> Iterator[list[_Entry]]:
+def _read_entry_pages(log: LogReader, rest: Rest) -> Iterator[list[_Entry]]:
     """Yield the whole index of the stream, in the order of its key.
 
     The query also returns rows of later streams. With a filter for the stream, a PostgreSQL that has no
@@ -253,7 +253,7 @@ def _read_entry_pages(log: EventLog, rest: Rest) -> Iterator[list[_Entry]]:
         rest()
 
 
-def _correct_object_counts(log: EventLog) -> None:
+def _correct_object_counts(log: LogReader) -> None:
     """Make the stream's counts agree with its objects, so that a new object gets an id that nothing has.
 
     One id is skipped and counts as forgotten, which makes the writers clear their caches of ids.
@@ -267,7 +267,7 @@ def _correct_object_counts(log: EventLog) -> None:
         connection.execute(stream.values(objects=named, forgotten=named - count))
 
 
-def _delete_objects_with_shared_ids(log: EventLog) -> bool:
+def _delete_objects_with_shared_ids(log: LogReader) -> bool:
     """Return whether there were any."""
     with log.store.read_transaction() as connection:
         stream_id = _stream_id(connection, log)
@@ -281,7 +281,7 @@ def _delete_objects_with_shared_ids(log: EventLog) -> bool:
     return bool(shared)
 
 
-def _remove_difference(log: EventLog, difference: _Difference) -> None:
+def _remove_difference(log: LogReader, difference: _Difference) -> None:
     missing, surplus = difference
     with lock_stream_briefly(log) as connection:
         row = log.store.backend.lock_stream(connection, log.stream)
@@ -316,7 +316,7 @@ def _read_shared_ids(connection: Connection, stream_id: int) -> Sequence[int]:
     return connection.scalars(ids.group_by(objects.c.id).having(func.count() > 1)).all()
 
 
-def _stream_id(connection: Connection, log: EventLog) -> int:
+def _stream_id(connection: Connection, log: LogReader) -> int:
     return connection.scalar(select(streams.c.id).where(streams.c.name == log.stream)) or 0
 
 

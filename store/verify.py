@@ -13,7 +13,7 @@ from ganger.store.beginning_rows import read_fork_origin, read_log_start
 from ganger.store.beginnings import WRONG_START_HASH
 from ganger.store.chain import EMPTY_HEAD, ChainChecker, LogHead, require_columns_of_line
 from ganger.store.errors import DamagedEvent, StoreDamaged
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.subject_index import SubjectIndexChecker
 from ganger.store.tables import events, streams
 
@@ -28,7 +28,7 @@ Faults = Generator[CorruptLog]
 _REPORT_EVERY: Final = 10_000
 
 
-def verify_log(log: EventLog, *, deep: bool = False, progress: Progress | None = None) -> LogHead:
+def verify_log(log: LogReader, *, deep: bool = False, progress: Progress | None = None) -> LogHead:
     """Verify the log as `find_damage` does, and return its head. Raises CorruptLog at the first damage.
 
     `deep` also checks that the index by subject has exactly the subjects of the lines.
@@ -45,12 +45,12 @@ def verify_log(log: EventLog, *, deep: bool = False, progress: Progress | None =
         return now.head()
 
 
-def verify_log_start(log: EventLog) -> None:
+def verify_log_start(log: LogReader) -> None:
     """Verify the start State and the retained events of `log`, a consistent view. Raises CorruptLog."""
     _raise_first(_find_damage_of_start(log, ignore_event))
 
 
-def verify_events_after(log: EventLog, position: int, progress: Progress | None = None) -> None:
+def verify_events_after(log: LogReader, position: int, progress: Progress | None = None) -> None:
     """Verify the events after `position`, and the head. Raises CorruptLog."""
     with log.consistent_view() as now:
         _raise_first(_find_damage_of_events(now, position, None, ignore_event, progress))
@@ -61,7 +61,7 @@ def ignore_event(_: Envelope) -> None:
 
 
 def find_damage(
-    log: EventLog,
+    log: LogReader,
     *,
     after: int = 0,
     until: int | None = None,
@@ -90,7 +90,7 @@ def _raise_first(faults: Faults) -> None:
 
 
 def _find_damage_of_events(
-    log: EventLog, after: int, until: int | None, on_event: OnEvent, progress: Progress | None
+    log: LogReader, after: int, until: int | None, on_event: OnEvent, progress: Progress | None
 ) -> Faults:
     base = log.head_before_start()
     claimed, last = _read_head_and_last_position(log)
@@ -111,7 +111,7 @@ def _find_damage_of_events(
         yield from _find_wrong_head(checker.head, claimed, last)
 
 
-def _find_damage_of_start(log: EventLog, on_event: OnEvent) -> Faults:
+def _find_damage_of_start(log: LogReader, on_event: OnEvent) -> Faults:
     with log.store.read_transaction() as connection:
         stored = read_log_start(connection, log.stream)
     if stored is None:
@@ -141,7 +141,7 @@ def _find_damage_of_start(log: EventLog, on_event: OnEvent) -> Faults:
         yield CorruptLog(WRONG_START_HASH, position=head.position)
 
 
-def _read_head_and_last_position(log: EventLog) -> tuple[LogHead, int]:
+def _read_head_and_last_position(log: LogReader) -> tuple[LogHead, int]:
     """Return the head that the stream's row records, and the highest event position actually stored."""
     stream = select(streams.c.id, streams.c.position, streams.c.hash, streams.c.at_us).where(
         streams.c.name == log.stream
@@ -154,13 +154,13 @@ def _read_head_and_last_position(log: EventLog) -> tuple[LogHead, int]:
         return LogHead(row.position, row.hash, row.at_us), connection.execute(last).scalar() or 0
 
 
-def _find_wrong_fork_origin(log: EventLog) -> Iterator[CorruptLog]:
+def _find_wrong_fork_origin(log: LogReader) -> Iterator[CorruptLog]:
     """Check that a fork and its parent have the same event where it was forked."""
     with log.store.read_transaction() as connection:
         origin = read_fork_origin(connection, log.stream)
     if origin is None or origin.position == 0:
         return
-    for stream in (log, EventLog(log.store, origin.parent)):
+    for stream in (log, LogReader(log.store, origin.parent)):
         base = stream.head_before_start()
         if base.position > origin.position:
             continue  # the event was pruned
@@ -200,7 +200,7 @@ def _find_wrong_head(reached: LogHead, claimed: LogHead, last: int) -> Iterator[
         )
 
 
-def _unreadable_event_error(log: EventLog, error: StoreDamaged) -> CorruptLog:
+def _unreadable_event_error(log: LogReader, error: StoreDamaged) -> CorruptLog:
     """Return a CorruptLog for the position of the first event that the database cannot read.
 
     A normal read fetches a whole page of events, so its error does not show which event is damaged.

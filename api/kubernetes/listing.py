@@ -28,7 +28,7 @@ from ganger.domain.state.stored_manifests import MANIFESTS_AT_A_TIME
 from ganger.history.times.present import present_time
 from ganger.interpreting.admission import label_selectors
 from ganger.interpreting.admission.label_selectors import LabelSelector, SelectorRequirement, matches_labels
-from ganger.store.log import PAGE
+from ganger.store.log_reader import PAGE
 from ganger.store.page_size import split_into_pages, take_page
 from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import (

@@ -29,7 +29,7 @@ from ganger.domain.state.state import State
 from ganger.history.times.moments import Moment
 from ganger.history.times.present import present_time
 from ganger.interpreting.admission import faults
-from ganger.store.log import MAX_POSITION
+from ganger.store.log_reader import MAX_POSITION
 from ganger.worker.cluster_view import ClusterView
 
 _EXACT: Final = "Exact"

@@ -15,7 +15,7 @@ from ganger.api.served_cluster import ExistingCluster
 from ganger.api.tenants.answers import make_visibility_predicate, visible_event
 from ganger.api.url_parameters import check_not_future, state_as_of
 from ganger.replay.steps import MODEL_NOTE, LogView, Step, batch_start, fold_steps
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 
 STEPS_PER_PAGE: Final = 50
 
@@ -80,7 +80,7 @@ def log(
     )
 
 
-def _start_of_page(log: EventLog, begin: int, end: int) -> int:
+def _start_of_page(log: LogReader, begin: int, end: int) -> int:
     """Return the position before the first step of the page that ends at `end`."""
     start = end
     steps = 0

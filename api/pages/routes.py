@@ -78,7 +78,7 @@ from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.questions.history_question import HistoryQuestion, read_entry_page
 from ganger.questions.named_objects import Purpose
 from ganger.store.catalog import stream_names
-from ganger.store.log import ATTEMPT
+from ganger.store.log_reader import ATTEMPT
 from ganger.why.answer.explanation import LEVELS, Explanation
 from ganger.why.answer.headline import needs_remedies
 from ganger.why.case.case import SCHEDULED_KINDS

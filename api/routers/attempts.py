@@ -26,7 +26,7 @@ from ganger.history.cursors import require_unpruned
 from ganger.history.selection import EventSelection, parse_period, select_decisions
 from ganger.interpreting.describing.event_summaries import OUTCOME_LABELS
 from ganger.store.chain import StoredEvent
-from ganger.store.log import ATTEMPT, EventLog
+from ganger.store.log_reader import ATTEMPT, LogReader
 from ganger.store.page_size import size_of_event, take_page
 from ganger.worker.cluster_view import ClusterView
 
@@ -119,7 +119,7 @@ def _matching_attempts(request: Request, cluster: ClusterView, query: AttemptQue
             yield event
 
 
-def _later_events_of_same_batch(log: EventLog, first: int) -> Iterator[StoredEvent]:
+def _later_events_of_same_batch(log: LogReader, first: int) -> Iterator[StoredEvent]:
     for event in log.read(first):
         if decode_line(event.line).batch != first:
             return

@@ -18,7 +18,7 @@ from ganger.replay.result import ReplayResult
 from ganger.replay.snapshot_checker import snapshot_store_of
 from ganger.replay.sources import StoredLog
 from ganger.store.chain import StoredEvent
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=LimitedRoute)
 
@@ -52,7 +52,7 @@ def check(
 class _CancellableLog(StoredLog):
     """An event log whose iteration aborts with BadRequest when the HTTP client disconnects."""
 
-    def __init__(self, log: EventLog, request: Request) -> None:
+    def __init__(self, log: LogReader, request: Request) -> None:
         super().__init__(log)
         self._request = request
 

@@ -7,7 +7,7 @@ from itertools import islice
 from ganger.domain.events import ALL_ADVICE, Advised
 from ganger.domain.events.upcasters import EVENT_READER
 from ganger.store.chain import StoredEvent
-from ganger.store.log import ATTEMPT
+from ganger.store.log_reader import ATTEMPT
 from ganger.worker.cluster_view import ClusterView
 
 ADVISED = Advised.__name__

@@ -18,7 +18,7 @@ from typing import Final, cast
 from ganger.history.logged_gaps import read_gaps_split_by_kind
 from ganger.store.bounded_store import BoundedStore
 from ganger.store.chain import EMPTY_HEAD, LogHead, StoredEvent
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 
 MAX_BYTES: Final = 32 * 2**20
 _BYTES_OF_ENTRY: Final = 200
@@ -35,7 +35,7 @@ class PastHarm:
         self._start = EMPTY_HEAD
         self._head = EMPTY_HEAD
 
-    def results_for(self, log: EventLog) -> PastResults:
+    def results_for(self, log: LogReader) -> PastResults:
         """Return the results that hold for `log` as it is now. They serve one search."""
         with self._lock:
             start = log.head_before_start()
@@ -46,7 +46,7 @@ class PastHarm:
             return PastResults(self._store, self._epoch, log, start)
 
 
-def _contains(log: EventLog, head: LogHead) -> bool:
+def _contains(log: LogReader, head: LogHead) -> bool:
     """The hash of an event covers all events before it."""
     events = log.scan_positions([head.position])
     return any(isinstance(each, StoredEvent) and each.hash == head.hash for each in events)
@@ -58,7 +58,7 @@ class PastResults:
     The `repr` of a `question` must identify it. `until` is the last time whose gaps can change the result.
     """
 
-    def __init__(self, store: BoundedStore[bytes], epoch: int, log: EventLog, start: LogHead) -> None:
+    def __init__(self, store: BoundedStore[bytes], epoch: int, log: LogReader, start: LogHead) -> None:
         self._store = store
         self._log = log
         self._start = start

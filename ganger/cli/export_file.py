@@ -21,7 +21,7 @@ from ganger.store.errors import BadArchive
 from ganger.store.files.archive import ArchiveHeader, parse_header, read_archive
 from ganger.store.files.compression import first_line_of, open_archive, read_lines
 from ganger.store.files.lineage import hash_in_log
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 
 
 class ExportedLog(NamedTuple):
@@ -32,7 +32,7 @@ class ExportedLog(NamedTuple):
     """Returns the hexadecimal hash at a position; None if the log lacks that position."""
 
     @classmethod
-    def of(cls, log: EventLog) -> Self:
+    def of(cls, log: LogReader) -> Self:
         return cls(log.position_before_start, partial(hash_in_log, log))
 
 
@@ -51,7 +51,7 @@ def open_export_file(file: Path | None, log: ExportedLog, *, redacted: bool = Fa
         yield out
 
 
-def protect_log_of_other_history(file: Path | None, log: EventLog) -> None:
+def protect_log_of_other_history(file: Path | None, log: LogReader) -> None:
     """Raise CannotDo if the output `file` is an unredacted log of another history: likely the input."""
     header = read_header_if_log(file)
     if header is None or header.redacted:

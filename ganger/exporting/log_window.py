@@ -47,7 +47,7 @@ from ganger.history.logged_gaps import read_gaps_split_by_kind
 from ganger.store.beginnings import LogStart, LogStartWithEvents, StateLine
 from ganger.store.chain import LogHead, StoredEvent
 from ganger.store.damage import require_intact_events
-from ganger.store.log import ATTEMPT, PAGE, EventLog, before_log_start_error
+from ganger.store.log_reader import ATTEMPT, PAGE, LogReader, before_log_start_error
 from ganger.store.skipped_damage import skipping_damage
 from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import records_of
@@ -88,19 +88,19 @@ def build_window_start(state: State, chain_hash: bytes) -> LogStart:
     return LogStart(LogHead(state.position, chain_hash, state.at), line)
 
 
-def align_range_to_batches(log: EventLog, since: int | None, until: int | None) -> tuple[int, int | None]:
+def align_range_to_batches(log: LogReader, since: int | None, until: int | None) -> tuple[int, int | None]:
     """Widen a range of log positions to whole batches. An open start gives 0, an open end None."""
     begin = 0 if since is None else batch_boundary_before(log, since)
     return begin, None if until is None else batch_boundary_after(log, until)
 
 
-def batch_boundary_before(log: EventLog, position: int) -> int:
+def batch_boundary_before(log: LogReader, position: int) -> int:
     """The last position up to `position` at which a batch ends."""
     following = log.get(position + 1)
     return position if following is None else decode_line(following.line).batch - 1
 
 
-def batch_boundary_after(log: EventLog, position: int) -> int:
+def batch_boundary_after(log: LogReader, position: int) -> int:
     """The first position from `position` on at which a batch ends."""
     for stored in log.read(position):
         if decode_line(stored.line).index == 0:
@@ -108,7 +108,7 @@ def batch_boundary_after(log: EventLog, position: int) -> int:
     return max(position, log.head().position)
 
 
-def older_event_positions_needed(log: EventLog, state: State) -> list[int]:
+def older_event_positions_needed(log: LogReader, state: State) -> list[int]:
     """The positions of the older events that explanations of the objects in `state` need."""
     positions = state.needed_positions() | attempt_positions_of_queue(state)
     observed = state.observed is not None
@@ -131,7 +131,7 @@ def older_event_positions_needed(log: EventLog, state: State) -> list[int]:
     return sorted(positions)
 
 
-def intact_older_event_positions(log: EventLog, state: State) -> list[int]:
+def intact_older_event_positions(log: LogReader, state: State) -> list[int]:
     """Return `older_event_positions_needed` without the damaged events, and without those that they explain.
 
     Raises DamagedEvent if no log can begin at `state` without such an event.
@@ -172,26 +172,26 @@ def explaining_attempt_position(event: Event, envelope: Envelope) -> int | None:
             assert_never(unknown)
 
 
-def _intact_events_at(log: EventLog, positions: Sequence[int]) -> Iterator[StoredEvent]:
+def _intact_events_at(log: LogReader, positions: Sequence[int]) -> Iterator[StoredEvent]:
     for first in range(0, len(positions), PAGE):
         page = log.scan_positions(positions[first : first + PAGE])
         yield from (each for each in page if isinstance(each, StoredEvent))
 
 
-def _batches_of_node_assignments(log: EventLog, positions: Sequence[int]) -> Iterator[int]:
+def _batches_of_node_assignments(log: LogReader, positions: Sequence[int]) -> Iterator[int]:
     for event in _intact_events_at(log, positions):
         if event.type in NODE_ASSIGNMENT_TYPES:
             yield decode_line(event.line).batch
 
 
-def _same_as_attempt_positions(log: EventLog, positions: Sequence[int]) -> Iterator[int]:
+def _same_as_attempt_positions(log: LogReader, positions: Sequence[int]) -> Iterator[int]:
     """Yield the positions of the earlier attempts that attempts at `positions` refer to by `same_as`."""
     for event in _intact_events_at(log, positions):
         if event.type == ATTEMPT and (same_as := decode_attempt(event).same_as) is not None:
             yield same_as
 
 
-def _open_gap_event_positions(log: EventLog, position: int) -> Iterator[int]:
+def _open_gap_event_positions(log: LogReader, position: int) -> Iterator[int]:
     """Yield the positions of events on recording gaps that are still open for a kind at `position`."""
     lasting = {gap.since for _, gap in read_gaps_split_by_kind(log, position) if gap.until is None}
     for stored in log.history(CLUSTER, until=position):
@@ -200,7 +200,7 @@ def _open_gap_event_positions(log: EventLog, position: int) -> Iterator[int]:
             yield stored.position
 
 
-def _newest_observation_positions(log: EventLog, state: State) -> Iterable[int]:
+def _newest_observation_positions(log: LogReader, state: State) -> Iterable[int]:
     """Return log positions of each Pod's and group's newest verdicts, advice, placement and update.
 
     A verdict that names no cause does not replace one that does.
@@ -222,7 +222,7 @@ def _newest_observation_positions(log: EventLog, state: State) -> Iterable[int]:
     return newest.values()
 
 
-def _binding_event_positions(log: EventLog, state: State) -> Iterator[int]:
+def _binding_event_positions(log: LogReader, state: State) -> Iterator[int]:
     """Return the log positions of each placed Pod's node assignment, attempt and later binding."""
     pods = {pod.subject: pod for pod in state.pods.values() if pod.node is not None}
     positions: dict[str, list[int]] = {}
@@ -234,7 +234,7 @@ def _binding_event_positions(log: EventLog, state: State) -> Iterator[int]:
     return chain.from_iterable(positions.values())
 
 
-def _last_attempt_positions(log: EventLog, state: State) -> Iterator[int]:
+def _last_attempt_positions(log: LogReader, state: State) -> Iterator[int]:
     """Yield the position of the last scheduling attempt of each pending Pod and each group."""
     for pod in state.pods.values():
         if pod.node is None and (position := last_attempt_position(state, "Pod", pod.key)):

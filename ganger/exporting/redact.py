@@ -43,7 +43,7 @@ from ganger.store.beginning_rows import read_fork_origin
 from ganger.store.beginnings import LogStartWithEvents, StateLine
 from ganger.store.chain import EMPTY_HEAD, ChainChecker, LogHead, StoredEvent
 from ganger.store.files.archive import format_event_line, format_header_line, format_start_lines
-from ganger.store.log import ATTEMPT, EventLog
+from ganger.store.log_reader import ATTEMPT, LogReader
 from ganger.store.saved_states import state_at_start
 from ganger.store.verify import verify_log_start
 from ganger.worker.controllers.manager import ACTOR as CONTROLLER_MANAGER
@@ -65,7 +65,7 @@ class CannotRedact(GangerError):
 
 
 def redact_log(
-    log: EventLog,
+    log: LogReader,
     out: BinaryIO,
     *,
     codes: Mapping[str, str],
@@ -120,7 +120,7 @@ def build_redactor(
     return redactor, extended
 
 
-def _payloads_with_actors(log: EventLog, saved: State, last: int) -> Iterator[tuple[Payload, str]]:
+def _payloads_with_actors(log: LogReader, saved: State, last: int) -> Iterator[tuple[Payload, str]]:
     if saved.observed is not None:
         yield saved.observed, ""
     for payload in payloads_missing_from_record(saved):
@@ -140,7 +140,7 @@ def _custom_plugins_error(config: SchedulerConfigured, position: int) -> CannotR
     )
 
 
-def _initial_state(log: EventLog) -> State:
+def _initial_state(log: LogReader) -> State:
     """Return the log's initial State. Raises CannotRedact if retained old events cannot rebuild it."""
     start = log.read_start()
     if start is None:
@@ -152,11 +152,11 @@ def _initial_state(log: EventLog) -> State:
     return saved
 
 
-def _decode_carried_events(log: EventLog) -> Iterator[Event]:
+def _decode_carried_events(log: LogReader) -> Iterator[Event]:
     return (EVENT_READER.decode_event(stored.type, stored.line) for stored in log.retained_old_events())
 
 
-def _unredactable_start_error(log: EventLog) -> CannotRedact:
+def _unredactable_start_error(log: LogReader) -> CannotRedact:
     begins = log.position_before_start()
     with log.store.read_transaction() as connection:
         origin = read_fork_origin(connection, log.stream)
@@ -176,7 +176,7 @@ class _RedactedLog:
     """Rewrites each event of a log with pseudonyms, replays it, and builds a new hash chain."""
 
     def __init__(
-        self, log: EventLog, saved: State, redactor: Redactor, after: int, carried: frozenset[int], last: int
+        self, log: LogReader, saved: State, redactor: Redactor, after: int, carried: frozenset[int], last: int
     ) -> None:
         self.beginning: LogStartWithEvents | None = None
         self.head = EMPTY_HEAD

@@ -27,7 +27,7 @@ from ganger.store.damage import damage_of, mark_damage_in
 from ganger.store.damage_marks import Damage
 from ganger.store.errors import StoreDamaged, StoreError
 from ganger.store.files.backup import IntactPart
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.saved_states import with_reread_manifests
 from ganger.store.snapshots import Snapshots
 from ganger.store.verify import verify_events_after, verify_log
@@ -36,7 +36,7 @@ _FIRST_CHECKED_FORMAT: Final = 22
 _DAMAGE: Final = (CorruptLog, StoreDamaged, msgspec.DecodeError)
 
 
-def find_intact_part(log: EventLog) -> IntactPart | None:
+def find_intact_part(log: LogReader) -> IntactPart | None:
     """Return the part of `log` that can be saved; None if it is not damaged. `log` is a consistent view."""
     mark = mark_damage_in(log)
     if not mark.is_damaged:
@@ -50,7 +50,7 @@ def find_intact_part(log: EventLog) -> IntactPart | None:
     return IntactPart(damage, None, _last_whole_batch_before(log, damage[0].first))
 
 
-def _find_unreadable_event(log: EventLog) -> tuple[Damage, ...]:
+def _find_unreadable_event(log: LogReader) -> tuple[Damage, ...]:
     """Return the first damage of a log whose file the database cannot read."""
     try:
         verify_log(log)
@@ -59,7 +59,7 @@ def _find_unreadable_event(log: EventLog) -> tuple[Damage, ...]:
     raise StoreError(f"cluster {log.stream!r} could be read only at the second try: try again")
 
 
-def _snapshots_after_all_damage(log: EventLog, damage: int) -> list[int]:
+def _snapshots_after_all_damage(log: LogReader, damage: int) -> list[int]:
     """Return the positions of the snapshots after which the log is intact, oldest first."""
     positions = sorted(Snapshots(log.store, log.stream, format=SNAPSHOT_FORMAT).positions())
     while positions := [each for each in positions if each > damage]:
@@ -79,7 +79,7 @@ def _with_doubling_steps(positions: Sequence[int]) -> Iterator[int]:
     yield from positions[-1:]
 
 
-def _build_verified_start(log: EventLog, state: State) -> LogStartWithEvents:
+def _build_verified_start(log: LogReader, state: State) -> LogStartWithEvents:
     """Build the start of a window at a snapshot. Raises CorruptLog if it would rest on damaged data."""
     snapshot = state.position
     cut = batch_boundary_after(log, snapshot)
@@ -91,7 +91,7 @@ def _build_verified_start(log: EventLog, state: State) -> LogStartWithEvents:
     return LogStartWithEvents(start.head, start.line, [each.line for each in log.events_at_positions(needed)])
 
 
-def _load_snapshot(log: EventLog, position: int) -> tuple[State, int]:
+def _load_snapshot(log: LogReader, position: int) -> tuple[State, int]:
     """Load a snapshot with its format, also of an earlier release: a damaged log cannot be folded again."""
     for version in reversed(range(min(READABLE_FORMATS), SNAPSHOT_FORMAT + 1)):
         body, _ = Snapshots(log.store, log.stream, format=version).read_body_or_fault(position)
@@ -100,7 +100,7 @@ def _load_snapshot(log: EventLog, position: int) -> tuple[State, int]:
     raise CorruptLog("the snapshot cannot be used", position=position)
 
 
-def _last_whole_batch_before(log: EventLog, damage: int) -> int:
+def _last_whole_batch_before(log: LogReader, damage: int) -> int:
     """Return the end of the last batch that surely ends before `damage`; 0 if there is none."""
     if damage <= log.position_before_start() + 1:
         return 0

@@ -13,7 +13,7 @@ from ganger.exporting.log_window import batch_boundary_before
 from ganger.history.history import decode_attempt_or_advice
 from ganger.history.times.moments import resolve_moment
 from ganger.store.chain import StoredEvent
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.worker.cluster_view import ClusterView
 
 _NOUN_BY_TYPE: Final = {
@@ -70,7 +70,7 @@ def _end_warnings(cluster: ClusterView, until: str, end: int) -> Iterator[str]:
         yield f"the window ends just before {_describe_decision(last)}; to include it, use {flag}"
 
 
-def _decisions_between(log: EventLog, after: int, until: int) -> list[StoredEvent]:
+def _decisions_between(log: LogReader, after: int, until: int) -> list[StoredEvent]:
     return sorted(
         event for name in _NOUN_BY_TYPE for event in log.events_of_type(name, after=after, until=until)
     )

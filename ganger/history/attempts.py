@@ -20,7 +20,7 @@ from ganger.history.selection import can_be_scheduled, object_events
 from ganger.history.times.moments import Moment
 from ganger.interpreting.workloads.jobs.job_view import JobView, root_group_of
 from ganger.store.chain import StoredEvent
-from ganger.store.log import ATTEMPT
+from ganger.store.log_reader import ATTEMPT
 from ganger.worker.cluster_view import ClusterView
 
 SCHEDULED: Final = "scheduled"

@@ -11,7 +11,7 @@ from typing import Final
 from ganger.domain.errors import Expired
 from ganger.history.selection import invalid_value_error
 from ganger.store.chain import StoredEvent
-from ganger.store.log import EventLog, before_log_start_error
+from ganger.store.log_reader import LogReader, before_log_start_error
 
 _HASH_BYTES: Final = 14
 
@@ -22,7 +22,7 @@ The two positions differ for an item that a prune has kept: its cursor has the h
 """
 
 
-def make_cursor(log: EventLog, position: int, *, begins: int | None = None) -> str:
+def make_cursor(log: LogReader, position: int, *, begins: int | None = None) -> str:
     """Return the cursor of a reader that has all items up to `position`. Raises Expired.
 
     A prune can overtake a read. So give as `begins` the position before the log's start as it was before the
@@ -40,7 +40,7 @@ def cursor_after_event(event: StoredEvent) -> str:
     return _LAYOUT.pack(event.position, event.position, event.hash).hex()
 
 
-def position_of_cursor(log: EventLog, cursor: str, field: str = "cursor") -> int:
+def position_of_cursor(log: LogReader, cursor: str, field: str = "cursor") -> int:
     """Return the position after which a cursor goes on.
 
     Raises BadRequest if the text is no cursor, and Expired after a prune past it or for another history.
@@ -73,7 +73,7 @@ def _decode(cursor: str, field: str) -> tuple[int, int, bytes]:
 
 
 def require_unpruned(
-    log: EventLog, after: int, *, period_after: int = 0, is_listed: Callable[[int], bool] = lambda _: False
+    log: LogReader, after: int, *, period_after: int = 0, is_listed: Callable[[int], bool] = lambda _: False
 ) -> None:
     """Raise Expired if a list may have lost items after the position `after`. 0 asks for all that is left.
 
@@ -84,6 +84,6 @@ def require_unpruned(
         raise before_log_start_error(after, log.position_before_start())
 
 
-def may_have_lost(log: EventLog, after: int, period_after: int) -> bool:
+def may_have_lost(log: LogReader, after: int, period_after: int) -> bool:
     """Return True if a prune has passed both positions, which are those of `require_unpruned`."""
     return after > 0 and max(after, period_after) < log.position_before_start()

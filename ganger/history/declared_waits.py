@@ -28,7 +28,7 @@ from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
 from ganger.interpreting.workloads.trimming.verdicts import ADMITTED
 from ganger.interpreting.workloads.undeclared_kinds import is_job_kind
 from ganger.store.chain import StoredEvent
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.worker.cluster_view import ClusterView
 
 
@@ -77,7 +77,7 @@ def _declarations_of(
     return [each for each in reader.declarations_by(jobs) if not each.repeats]
 
 
-def _events_of_job(log: EventLog, declaration: GangDeclaration, until: int) -> Iterator[StoredEvent]:
+def _events_of_job(log: LogReader, declaration: GangDeclaration, until: int) -> Iterator[StoredEvent]:
     """Yield the events of a job, of the jobs below it and of their admission, in no order."""
     subjects = [log_subject_of_job(declaration.job)]
     after = declaration.first.position - 1

@@ -19,7 +19,7 @@ from ganger.interpreting.workloads.lives.pod_life import LOG_DELAY_US, LifeStage
 from ganger.interpreting.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.interpreting.workloads.stops.signs import SubjectSign, signs_in
 from ganger.store.chain import StoredEvent
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.worker.cluster_view import ClusterView
 
 UNREAD_TYPES: Final = (ev.GroupAttempted.__name__, ev.Advised.__name__)
@@ -57,7 +57,7 @@ class FollowedPods:
         }
 
 
-def read_events_of(log: EventLog, subjects: Iterable[str], until: int, *, after: int = 0) -> list[ev.Event]:
+def read_events_of(log: LogReader, subjects: Iterable[str], until: int, *, after: int = 0) -> list[ev.Event]:
     """Return the events about some objects that can change a life, in the order of the log."""
     logged = log.events_with_their_subject(sorted(subjects), after=after, until=until)
     return decode_in_order(each for _, each in logged)
@@ -164,7 +164,7 @@ def awaits_node_events(life: PodLife, at: int) -> bool:
     return life.eviction_seen is not None and life.eviction_seen + LOG_DELAY_US >= at
 
 
-def _recoveries(log: EventLog, events: Sequence[ev.Event], until: int) -> list[ev.Event]:
+def _recoveries(log: LogReader, events: Sequence[ev.Event], until: int) -> list[ev.Event]:
     """Return the ends of the Pods' troubles. The log has them in no history of a Pod or a job."""
     observed = (each.payload for each in events if isinstance(each.payload, ev.ObjectObserved))
     subjects = {ev.subject_of_read_object(each) for each in observed if each.kind == POD_STATUS.name}
@@ -172,7 +172,7 @@ def _recoveries(log: EventLog, events: Sequence[ev.Event], until: int) -> list[e
     return decode_in_order(each for _, each in logged if each.type == ev.ObjectGone.__name__)
 
 
-def _node_events(log: EventLog, lives: Iterable[PodLife], until: int) -> Iterator[StoredEvent]:
+def _node_events(log: LogReader, lives: Iterable[PodLife], until: int) -> Iterator[StoredEvent]:
     """Yield the versions of each Pod's node at its eviction or loss, and the later ones that matter."""
     position_at = cache(log.position_at)
     questions = set()

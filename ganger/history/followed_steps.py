@@ -14,14 +14,14 @@ from ganger.history.followed_pods import decode_in_order, pod_subjects_in, read_
 from ganger.interpreting.workloads.lives.follower import PodFollower
 from ganger.interpreting.workloads.lives.pod_life import PodLife
 from ganger.store.chain import StoredEvent
-from ganger.store.log import PAGE, EventLog
+from ganger.store.log_reader import PAGE, LogReader
 
 _MAX_DELETED_PODS: Final = 1_000
 """Of each group. A pruned log must not grow with the age of a job."""
 _MAX_OUTAGE_TIMES: Final = 20
 
 
-def step_positions_of_pods(log: EventLog, state: State) -> Iterator[int]:
+def step_positions_of_pods(log: LogReader, state: State) -> Iterator[int]:
     """Yield the positions of the events at which the Pods of `state` were bound, started, went down or ended.
 
     A Pod that has succeeded counts for its group's minimum, so its steps are also needed after its deletion.
@@ -46,7 +46,7 @@ def _steps_of(life: PodLife) -> tuple[object, ...]:
     return life.stage, life.phase, life.cannot_start, life.group, times
 
 
-def _deleted_members(log: EventLog, state: State) -> set[str]:
+def _deleted_members(log: LogReader, state: State) -> set[str]:
     deletions: dict[str, deque[StoredEvent]] = defaultdict(lambda: deque(maxlen=_MAX_DELETED_PODS))
     groups = [group.subject for group in state.groups.values()]
     for group, stored in log.events_with_their_subject(groups, until=state.position):

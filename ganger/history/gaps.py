@@ -16,14 +16,14 @@ from ganger.history.logged_gaps import LoggedGap, read_gaps_split_by_kind
 from ganger.history.times.present import OVERDUE_US, is_imported_record
 from ganger.interpreting.describing.event_summaries import describe_watch_gap
 from ganger.store.errors import DamagedEvent, describe_harmful_damage
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.skipped_damage import skipped_events, skipping_damage
 from ganger.worker.cluster_view import ClusterView
 
 MAX_GAP_NOTES: Final = 2
 
 
-def gaps_between(log: EventLog, since: int, until: int | None) -> list[LoggedGap]:
+def gaps_between(log: LogReader, since: int, until: int | None) -> list[LoggedGap]:
     """Return the periods between two times (µs) in which no recorder watched. `until` None: up to now."""
     overlapping = (
         each
@@ -49,7 +49,7 @@ def has_lost_pods(gap: NotWatched) -> bool:
     return gap.lost and POD.plural in gap.kinds
 
 
-def gap_notes(log: EventLog, since: int, until: int, *, with_first_list: bool = True) -> list[str]:
+def gap_notes(log: LogReader, since: int, until: int, *, with_first_list: bool = True) -> list[str]:
     """Return notes on the recording gaps in a period, and the `damage_notes`.
 
     The last second is left out, since every recording ends in a gap. Without `with_first_list`, so is a

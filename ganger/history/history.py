@@ -44,7 +44,7 @@ from ganger.history.updates import ObjectVersions, earlier_events_in, sole_write
 from ganger.interpreting.describing.event_summaries import reason_of_decision, summarize_event
 from ganger.interpreting.describing.rejection_reasons import GANG_REJECTED, VAGUE_REASONS, message_reasons
 from ganger.store.chain import StoredEvent
-from ganger.store.log import ATTEMPT, EventLog
+from ganger.store.log_reader import ATTEMPT, LogReader
 from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.worker.cluster_view import ClusterView
 lazy from ganger.history.read_object_changes import ObservedChangeDescriber
@@ -193,7 +193,7 @@ def _summarize_verdict(
     return summarize_event(verdict, subject)
 
 
-def _member_reason_suffix(log: EventLog, stored: StoredEvent, verdict: VerdictObserved) -> str:
+def _member_reason_suffix(log: LogReader, stored: StoredEvent, verdict: VerdictObserved) -> str:
     """Return " (Pod a: Insufficient cpu)" if a verdict says only that the gang was rejected; else "".
 
     kube-scheduler writes the causes only on the members that did not fit, and no field says which verdicts
@@ -219,7 +219,7 @@ def _member_reason_suffix(log: EventLog, stored: StoredEvent, verdict: VerdictOb
 
 
 def stored_events_of(
-    log: EventLog,
+    log: LogReader,
     kind: Kind,
     key: str,
     *,
@@ -281,7 +281,7 @@ def pod_phase_in(payload: PodAdded | PodUpdated) -> str | None:
 
 
 def _group_attempts_while_pending(
-    log: EventLog, wait: _PendingPeriod, *, after: int, until: int | None
+    log: LogReader, wait: _PendingPeriod, *, after: int, until: int | None
 ) -> Iterator[StoredEvent]:
     """Yield the group's scheduling attempts while its Pod was pending, between two positions."""
     after = max(after, wait.start)
@@ -294,7 +294,7 @@ def _group_attempts_while_pending(
 
 
 def _group_events_and_root_attempts(
-    log: EventLog, subject: str, *, after: int, until: int | None
+    log: LogReader, subject: str, *, after: int, until: int | None
 ) -> Iterator[StoredEvent]:
     """Return a group's events, merged with the repeated scheduling attempts of its root group.
 
@@ -309,7 +309,7 @@ def _group_events_and_root_attempts(
     return (event for event in heapq.merge(group_events, *repeats) if event.position > after)
 
 
-def _repeats_of(log: EventLog, root: str, attempts: set[int], until: int | None) -> list[StoredEvent]:
+def _repeats_of(log: LogReader, root: str, attempts: set[int], until: int | None) -> list[StoredEvent]:
     """Return the attempts of `root` that repeat one of its attempts at these positions."""
     return [
         stored
@@ -319,7 +319,7 @@ def _repeats_of(log: EventLog, root: str, attempts: set[int], until: int | None)
 
 
 def newest_event_of(
-    log: EventLog, types: str | tuple[str, ...], subject: str, *, after: int = 0, until: int
+    log: LogReader, types: str | tuple[str, ...], subject: str, *, after: int = 0, until: int
 ) -> StoredEvent | None:
     """Return an object's newest log event of the given types in a range of positions; None if none."""
     event_types = (types,) if isinstance(types, str) else types

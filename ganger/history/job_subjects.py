@@ -26,7 +26,7 @@ from ganger.interpreting.workloads.jobs.job_view import view_of
 from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.interpreting.workloads.jobs.owners import OwnerMetadata, guess_parents_by_name, normalize_kind
 from ganger.interpreting.workloads.jobs.registry import READERS
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.worker.cluster_view import ClusterView
 
 NAME_PREFIX_LENGTH: Final = 40
@@ -131,7 +131,7 @@ def _objects_named_after(cluster: ClusterView, job: Ref, current: Iterable[str])
                 )
 
 
-def _subjects_with_name_of(log: EventLog, job: Ref, current: Iterable[str]) -> set[str]:
+def _subjects_with_name_of(log: LogReader, job: Ref, current: Iterable[str]) -> set[str]:
     """Return the objects with the job's name in theirs.
 
     The usual names are enough, unless the job's `current` objects or its own events show another name.
@@ -153,7 +153,7 @@ def _subjects_with_name_of(log: EventLog, job: Ref, current: Iterable[str]) -> s
     }
 
 
-def _subjects_with_usual_names(log: EventLog, job_kind: str, namespace: str, name: str) -> set[str]:
+def _subjects_with_usual_names(log: LogReader, job_kind: str, namespace: str, name: str) -> set[str]:
     subjects = set(log.subjects_with_prefix(f"{POD.name}/{namespace}/{_PLACEHOLDER_PREFIX}{name}"))
     for kind in _OWNED_KINDS - _GROUP_KINDS:
         subjects.update(log.subjects_with_prefix(f"{kind}/{namespace}/{name}"))

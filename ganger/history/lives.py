@@ -13,7 +13,7 @@ from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.objects import Group
 from ganger.domain.state.stored_manifests import read_group
 from ganger.store.chain import StoredEvent
-from ganger.store.log import ATTEMPT
+from ganger.store.log_reader import ATTEMPT
 from ganger.worker.cluster_view import ClusterView
 
 _PARENT = b"parentCompositePodGroupName"

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from ganger.domain.events import CLUSTER, NotWatched
 from ganger.domain.events.upcasters import EVENT_READER
 from ganger.store.chain import StoredEvent
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.skipped_damage import skipping_damage
 
 
@@ -18,7 +18,7 @@ class LoggedGap(NamedTuple):
     gap: NotWatched
 
 
-def read_gaps_split_by_kind(log: EventLog, until: int | None = None) -> list[LoggedGap]:
+def read_gaps_split_by_kind(log: LogReader, until: int | None = None) -> list[LoggedGap]:
     """Return the watch gaps logged up to position `until`, one per kind, sorted by start time.
 
     A damaged event is left out: every answer about a record, and each start of a recorder, reads them all.

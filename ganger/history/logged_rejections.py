@@ -33,7 +33,7 @@ from ganger.interpreting.workloads.queues.refusals import is_over_kai_queue
 from ganger.interpreting.workloads.trimming.verdicts import ADMITTED, GATED
 from ganger.store.chain import StoredEvent
 from ganger.store.errors import DamagedEvent
-from ganger.store.log import ATTEMPT
+from ganger.store.log_reader import ATTEMPT
 from ganger.store.skipped_damage import skip_or_raise
 from ganger.worker.cluster_view import ClusterView
 

@@ -34,7 +34,7 @@ from ganger.interpreting.describing.contention import (
 )
 from ganger.interpreting.describing.figures.rivals import Holder
 from ganger.interpreting.workloads.jobs.owners import owning_job_of
-from ganger.store.log import MAX_POSITION
+from ganger.store.log_reader import MAX_POSITION
 from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import record_of

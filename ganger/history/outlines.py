@@ -19,7 +19,7 @@ from ganger.domain import events as ev
 from ganger.domain.events.upcasters import EVENT_READER
 from ganger.history.excerpt import Excerpt
 from ganger.store.chain import StoredEvent
-from ganger.store.log import ATTEMPT
+from ganger.store.log_reader import ATTEMPT
 from ganger.store.skipped_damage import skipped_events
 from ganger.worker.cluster_view import ClusterView
 

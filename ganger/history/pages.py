@@ -13,7 +13,7 @@ from ganger.history.excerpt import Excerpt
 from ganger.history.history import HistoryEntry, to_history_entries
 from ganger.history.outlines import Outline, kept_outline, new_outline
 from ganger.store.chain import StoredEvent
-from ganger.store.log import PAGE
+from ganger.store.log_reader import PAGE
 from ganger.store.page_size import take_page
 
 _FEWEST_EVENTS_IN_A_READ: Final = 32

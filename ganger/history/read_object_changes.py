@@ -32,7 +32,7 @@ from ganger.interpreting.workloads.read_kinds.pod_status import POD_STATUS, has_
 from ganger.interpreting.workloads.reporters.disruptions import DEACTIVATED
 from ganger.interpreting.workloads.reporters.kubelet import HOOK
 from ganger.store.chain import StoredEvent
-from ganger.store.log import PAGE
+from ganger.store.log_reader import PAGE
 from ganger.worker.cluster_view import ClusterView
 
 # What Kueue did with a job: when it got quota, when it was evicted, and by which job.

@@ -13,7 +13,7 @@ from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import creation_time_or
 from ganger.interpreting.findings.edits import Manifest
 from ganger.store.chain import StoredEvent
-from ganger.store.log import NODE_EVENTS, EventLog
+from ganger.store.log_reader import NODE_EVENTS, LogReader
 from ganger.worker.cluster_view import ClusterView
 from ganger.worker.listed_cluster import ListedCluster
 
@@ -45,7 +45,7 @@ class RecentVersions:
 
     def __init__(
         self,
-        log: EventLog,
+        log: LogReader,
         state: State,
         now: int,
         stop: Callable[[], None],

@@ -16,7 +16,7 @@ from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.times.moments import parse_time_us
 from ganger.history.times.present import present_time
 from ganger.store.chain import StoredEvent
-from ganger.store.log import ATTEMPT
+from ganger.store.log_reader import ATTEMPT
 from ganger.worker.cluster_view import ClusterView
 
 

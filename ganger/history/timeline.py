@@ -32,7 +32,7 @@ from ganger.history.times.present import present_time, stopped_recorder_notes
 from ganger.interpreting.describing.contention import wait_start_time
 from ganger.store.chain import StoredEvent
 from ganger.store.errors import DamagedEvent
-from ganger.store.log import MAX_POSITION
+from ganger.store.log_reader import MAX_POSITION
 from ganger.store.skipped_damage import skip_or_raise, skipping_damage
 from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import record_of

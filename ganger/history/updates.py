@@ -17,7 +17,7 @@ from ganger.interpreting.describing.term_changes import with_terms_beside
 from ganger.interpreting.describing.writers import writer_of
 from ganger.interpreting.findings.changes import FieldChange
 from ganger.store.chain import StoredEvent
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 
 type EarlierEvents = Callable[[str, int, Sequence[str]], Iterable[StoredEvent]]
 """Returns the events of a subject before a position that have one of some types, the newest first."""
@@ -26,7 +26,7 @@ _NODE_NAME: Final = ("spec", "nodeName")
 
 
 def earlier_events_in(
-    log: EventLog, subject: str, before: int, types: Sequence[str]
+    log: LogReader, subject: str, before: int, types: Sequence[str]
 ) -> Iterator[StoredEvent]:
     return (each for each in log.history(subject, until=before - 1, newest_first=True) if each.type in types)
 

@@ -35,7 +35,7 @@ from ganger.interpreting.describing.contention import (
 from ganger.interpreting.describing.figures.rivals import Holder, Overtaker
 from ganger.interpreting.workloads.jobs.owners import owning_job_of
 from ganger.interpreting.workloads.lives.pod_life import PodLife
-from ganger.store.log import ATTEMPT, PLACEMENT, EventLog
+from ganger.store.log_reader import ATTEMPT, PLACEMENT, LogReader
 from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import manifest_in
 lazy from ganger.history.declared_waits import declared_wait_start
@@ -304,7 +304,7 @@ def deleted_overtakers(
     return list(filter(None, overtakers)), cut_off or len(by_subject) > _MAX_DELETED
 
 
-def _bindings_by_ganger(log: EventLog, wait: WaitInState, after: int) -> tuple[list[_Candidate], bool]:
+def _bindings_by_ganger(log: LogReader, wait: WaitInState, after: int) -> tuple[list[_Candidate], bool]:
     """Return ganger's own Pod bindings after log position `after`, and whether the list is truncated.
 
     In the log, the bindings directly follow the event of their scheduling attempt.
@@ -332,7 +332,7 @@ def _bindings_by_ganger(log: EventLog, wait: WaitInState, after: int) -> tuple[l
 
 
 def _bindings_by_other_scheduler(
-    log: EventLog, wait: WaitInState, after: int
+    log: LogReader, wait: WaitInState, after: int
 ) -> tuple[list[_Candidate], bool]:
     """Return another scheduler's bindings after position `after`, and whether the list is truncated."""
     starts = []
@@ -350,7 +350,7 @@ def _bindings_by_other_scheduler(
 
 
 def _deleted_overtaker_usage(
-    log: EventLog, contention: Contention, subject: str, lives: Sequence[PodLife]
+    log: LogReader, contention: Contention, subject: str, lives: Sequence[PodLife]
 ) -> Occupants | None:
     """Sum a deleted job's use of the contested resource; None if zero, or if it did not overtake."""
     starts = sorted((life.bound, life.position, life.key) for life in lives if life.bound is not None)

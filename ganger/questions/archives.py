@@ -20,7 +20,7 @@ lazy from ganger.store.errors import StoreMissing, StreamNotEmpty
 lazy from ganger.store.files.archive import may_be_archive
 lazy from ganger.store.files.compression import first_line_of, open_archive, read_lines, reject_backup
 lazy from ganger.store.files.importing import import_log
-lazy from ganger.store.log import EventLog
+lazy from ganger.store.log_reader import LogReader
 
 _CHUNK_BYTES = 1 << 20
 
@@ -91,7 +91,7 @@ def display_name_of(file: Path) -> str:
 def require_empty_cluster_log(settings: Settings) -> None:
     """Raise StreamNotEmpty if the cluster has events. Call it before reading a long file."""
     with suppress(StoreMissing), open_configured_store(settings, create=False) as store:
-        newest = EventLog(store, settings.cluster).head().position
+        newest = LogReader(store, settings.cluster).head().position
         if newest:
             raise StreamNotEmpty(settings.cluster, newest)
 

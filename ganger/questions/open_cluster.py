@@ -14,7 +14,7 @@ from ganger.store.catalog import stream_names
 from ganger.store.damage import mark_suspected_damage, remember_damage
 from ganger.store.engine import Store, is_current_and_writable, open_store
 from ganger.store.errors import DamagedEvent, StoreError, StoreMissing
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.worker.clocks import Clock, SystemClock
 from ganger.worker.cluster import CLUSTER_NAME, CLUSTER_NAME_RULE, Cluster
 lazy from ganger.report.caches import build_caches
@@ -40,10 +40,10 @@ def open_stored_cluster(
 
 
 @contextmanager
-def open_log(settings: Settings, *, writable: bool = False) -> Iterator[EventLog]:
+def open_log(settings: Settings, *, writable: bool = False) -> Iterator[LogReader]:
     """Open a stored cluster's event log without building its State. Raises like `open_stored_cluster`."""
     with open_configured_store(settings, create=False, writable=writable) as store:
-        log = EventLog(store, settings.cluster)
+        log = LogReader(store, settings.cluster)
         if log.head().position == 0:
             raise _no_such_cluster_error(store, settings.cluster)
         yield log
@@ -101,7 +101,7 @@ def open_configured_store(
             if mark.is_damaged:
                 warn(mark.describe(name))
     except DamagedEvent as damage:
-        with remember_damage(EventLog(store, damage.stream)):
+        with remember_damage(LogReader(store, damage.stream)):
             raise
     finally:
         store.close()

@@ -50,7 +50,7 @@ from ganger.replay.result import ReplayResult
 from ganger.replay.snapshot_checker import SnapshotChecker
 from ganger.replay.sources import ArchivedLog, ReplaySource, StoredLog
 from ganger.store.chain import EMPTY_HEAD, ChainChecker, StoredEvent, require_columns_of_line
-from ganger.store.log import ATTEMPT, before_log_start_error
+from ganger.store.log_reader import ATTEMPT, before_log_start_error
 from ganger.store.saved_states import state_at_start
 from ganger.store.snapshots import Snapshots
 

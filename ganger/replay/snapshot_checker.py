@@ -8,7 +8,7 @@ import msgspec
 from ganger.domain.answers import JsonFields
 from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT, encode_state
 from ganger.domain.state.state import State
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.snapshots import Snapshots
 
 
@@ -44,5 +44,5 @@ class SnapshotChecker:
             self.bad.append(BadSnapshot(state.position, fault))
 
 
-def snapshot_store_of(log: EventLog) -> Snapshots:
+def snapshot_store_of(log: LogReader) -> Snapshots:
     return Snapshots(log.store, log.stream, format=SNAPSHOT_FORMAT)

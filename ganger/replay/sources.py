@@ -11,7 +11,7 @@ from ganger.store.chain import EMPTY_HEAD, LogHead, StoredEvent
 from ganger.store.errors import BadArchive
 from ganger.store.files.archive import find_events_of_type, read_archive
 from ganger.store.files.compression import open_archive, read_lines
-from ganger.store.log import ATTEMPT, EventLog
+from ganger.store.log_reader import ATTEMPT, LogReader
 
 
 class ReplaySource(Protocol):
@@ -46,7 +46,7 @@ class StoredLog:
 
     checks_hashes = True
 
-    def __init__(self, log: EventLog) -> None:
+    def __init__(self, log: LogReader) -> None:
         self.log = log
 
     def beginning(self) -> LogStart | None:

@@ -27,7 +27,7 @@ from ganger.history.excerpt import Excerpt
 from ganger.interpreting.describing.effects import EffectReader, StepEffect, describe_effects, lineage_of
 from ganger.replay.replay import NextEvent, Replay
 from ganger.store.chain import StoredEvent
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 
 Comparison = Literal["same", "skipped", "differs"]
 
@@ -100,7 +100,7 @@ def fold_steps(state: State, events: Iterable[StoredEvent], view: LogView) -> It
 
 
 def replay_steps(
-    replay: Replay, log: EventLog, *, after: int = 0, family: Family | None = None
+    replay: Replay, log: LogReader, *, after: int = 0, family: Family | None = None
 ) -> Iterator[Step]:
     """Run the replay of `log`, and yield the steps that end after a position, and that concern `family`.
 
@@ -115,7 +115,7 @@ def replay_steps(
             yield step
 
 
-def batch_start(log: EventLog, position: int) -> int:
+def batch_start(log: LogReader, position: int) -> int:
     """Return the first position of the batch that has `position`; outside the log, `position` itself."""
     stored = log.get(position)
     return position if stored is None else decode_line(stored.line).batch
@@ -128,7 +128,7 @@ def _fold_one_by_one(state: State, events: Iterable[StoredEvent]) -> Iterator[Ne
         fold(state, (event,))
 
 
-def _rest_of_diverged_batch(replay: Replay, log: EventLog) -> Iterator[NextEvent]:
+def _rest_of_diverged_batch(replay: Replay, log: LogReader) -> Iterator[NextEvent]:
     """Fold the batch in which a replay has stopped to its end, as it is in the log."""
     if replay.divergence is not None:
         start = batch_start(log, replay.divergence.attempt)

@@ -26,7 +26,7 @@ from ganger.report.finished_jobs import RoundTimeSums, wait_of_finished_job
 from ganger.report.rows import CapacityStep, JobRow
 from ganger.report.tracker import JobTracker
 from ganger.store.errors import DamagedEvent, StoreError
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.report_cache import CachedReport, JobBlock, ReportCache, pack_block, unpack_block
 from ganger.store.retention.pruning import OLD_SPACING, RECENT_EVENTS
 from ganger.store.skipped_damage import keeping_skips_in, skip_or_raise
@@ -277,11 +277,11 @@ def unpack_jobs(body: bytes) -> list[JobRow]:
     return _decode_jobs(unpack_block(body))
 
 
-def report_cache_of(log: EventLog) -> ReportCache:
+def report_cache_of(log: LogReader) -> ReportCache:
     return ReportCache(log, begins=log.position_before_start(), format=FORMAT)
 
 
-def snapshots_of(log: EventLog) -> Snapshots:
+def snapshots_of(log: LogReader) -> Snapshots:
     return Snapshots(log.store, log.stream, format=SNAPSHOT_FORMAT)
 
 

@@ -14,7 +14,7 @@ from ganger.report.cache_fold import CacheFold, report_cache_of, snapshot_spacin
 from ganger.store.catalog import stream_summaries
 from ganger.store.damage import remember_damage, require_no_harm
 from ganger.store.engine import Store
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.report_cache import BlockLost
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster_view import ClusterView
@@ -56,7 +56,7 @@ def build_caches(
 
 
 def _open_without_state(store: Store, name: str) -> ClusterView:
-    events = EventLog(store, name, is_followed=True)
+    events = LogReader(store, name, is_followed=True)
     require_no_harm(events)
     return ClusterView.of_log(events, clock=VirtualClock(0))
 
@@ -178,7 +178,7 @@ class _CacheFiller:
 
     def _fill_if_behind(self, name: str, pace: Callable[[], bool]) -> str | None:
         """Fill the caches of a cluster; return why they were not saved, or None."""
-        cache = report_cache_of(EventLog(self._store, name))
+        cache = report_cache_of(LogReader(self._store, name))
         is_checked = self._checked_starts.get(name) == cache.begins
         if is_checked and cache.log.head().position - cache.position() < MAX_LAG_EVENTS:
             return None

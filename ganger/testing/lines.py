@@ -15,14 +15,14 @@ from ganger.replay.replay import DECISION_TYPES
 from ganger.replay.sources import ArchivedLog, ReplaySource, StoredLog
 from ganger.store.beginnings import LogStart
 from ganger.store.chain import StoredEvent
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.saved_states import state_at_start
 from ganger.testing.manifests import Manifest
 from ganger.testing.memory_cluster import MemoryCluster
 from ganger.testing.memory_log import draft_of
 from ganger.worker.cluster_view import ClusterView
 
-Log = MemoryCluster | ClusterView | EventLog | Sequence[ev.Event] | ReplaySource | str | os.PathLike[str]
+Log = MemoryCluster | ClusterView | LogReader | Sequence[ev.Event] | ReplaySource | str | os.PathLike[str]
 """A cluster in memory or in a store, its log or its events, `Lines`, or an exported log or its path."""
 
 
@@ -67,7 +67,7 @@ def as_replay_source(log: Log) -> ReplaySource:
             return Lines(lines_of(log))
         case ClusterView():
             return StoredLog(log.log)
-        case EventLog():
+        case LogReader():
             return StoredLog(log)
         case Sequence():
             events = [each for each in log if isinstance(each, ev.Event)]

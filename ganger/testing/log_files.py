@@ -11,7 +11,7 @@ from ganger.store.errors import BadArchive
 from ganger.store.files.archive import format_event_line, format_header_line, format_start_lines, parse_header
 from ganger.store.files.compression import first_line_of, open_archive
 from ganger.store.location import is_store_location
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 
 _STREAM: Final = "ganger-testing"
 """The cluster's name in the header. It tells the log of a test from one that cannot be made again."""
@@ -28,7 +28,7 @@ def format_log(source: ReplaySource) -> tuple[LogHead, bytes]:
     return head, b"".join((header, *format_start_lines(beginning), *rows))
 
 
-def export_test_log(log: EventLog, path: StrPath) -> Path:
+def export_test_log(log: LogReader, path: StrPath) -> Path:
     """Write `log` to `path`, and return that path. Raises GangerError rather than replace other data."""
     file = Path(path)
     _, content = format_log(StoredLog(log))

@@ -18,7 +18,7 @@ from ganger.library.arguments import When
 from ganger.library.cluster_questions import ClusterQuestions
 from ganger.questions.settings import DEFAULT_CLUSTER
 from ganger.store.append import EventBatch
-from ganger.store.appending_log import AppendingLog
+from ganger.store.log import EventLog
 from ganger.testing.arguments import to_microseconds
 from ganger.testing.manifests import Manifest, key_of
 from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
@@ -139,7 +139,7 @@ class MemoryLog(ClusterQuestions):
     @contextmanager
     def _open_for_question(self) -> Iterator[ClusterView]:
         with temporary_store() as store:
-            AppendingLog(store, DEFAULT_CLUSTER).append_all(self.encode_batches())
+            EventLog(store, DEFAULT_CLUSTER).append_all(self.encode_batches())
             yield ClusterView.open(store, DEFAULT_CLUSTER, clock=VirtualClock(self.now))
 
     def _keep_notes(self, notes: Iterable[str]) -> None:

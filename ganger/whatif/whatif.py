@@ -29,7 +29,7 @@ from ganger.interpreting.findings.repeats import mark_repeats
 from ganger.interpreting.workloads.read_scope import describe_plugins_on_pseudonyms, lacks_other_namespaces
 from ganger.store.chain import LogHead
 from ganger.store.errors import StreamNotEmpty
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.skipped_damage import left_out_if_unreadable, skipped_events, skipping_damage
 from ganger.whatif.affected_jobs import (
     OutcomeDifference,
@@ -330,7 +330,7 @@ def _without_version_fields(manifest: Mapping[str, Any]) -> dict[str, Any]:
 def _validate_new_stream_name(parent: ClusterView, name: str) -> None:
     if not CLUSTER_NAME.fullmatch(name):
         raise BadRequest(f'save: Invalid value: "{name}": {CLUSTER_NAME_RULE}')
-    position = EventLog(parent.log.store, name).head().position
+    position = LogReader(parent.log.store, name).head().position
     if position:
         raise StreamNotEmpty(name, position, advice="use another name for `save`")
 

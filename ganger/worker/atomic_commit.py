@@ -26,8 +26,8 @@ from ganger.domain.errors import Unfoldable
 from ganger.domain.events import Event, Payload
 from ganger.domain.events.envelope import Draft
 from ganger.store.append import EventBatch, PendingAppends
-from ganger.store.appending_log import AppendingLog, ExtraWrite
 from ganger.store.errors import RolledBack
+from ganger.store.log import EventLog, ExtraWrite
 from ganger.worker.clocks import SystemClock
 from ganger.worker.current_state import CurrentState
 from ganger.worker.folded_log import FoldedLog
@@ -72,7 +72,7 @@ class Committer:
         self.committed_s = -math.inf
         """When the last commit ended, by the same clock."""
 
-    def commit(self, log: AppendingLog | Branch, write: Write) -> list[Event]:
+    def commit(self, log: EventLog | Branch, write: Write) -> list[Event]:
         """Append all batches of `write` or none, and return their events.
 
         Raises Unfoldable if an event cannot be folded, StoreError, and whatever `write` raises.
@@ -85,7 +85,7 @@ class Committer:
             self._current.notify(events)
             return events
 
-    def _run_transaction(self, log: AppendingLog | Branch, write: Write) -> list[Event]:
+    def _run_transaction(self, log: EventLog | Branch, write: Write) -> list[Event]:
         cluster, events = self._cluster, list[Event]()
         last_stored = self._current.state.position  # loading a State is slow, so it comes before the lock
         self.began_s = time.monotonic()

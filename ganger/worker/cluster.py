@@ -15,8 +15,8 @@ from ganger.domain.events.upcasters import encode_event_for_append
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.scheduling.commit_check import is_still_valid
 from ganger.interpreting.admission.given_objects import ManifestOrModel
-from ganger.store.appending_log import AppendingLog, ExtraWrite
 from ganger.store.errors import CommitConflict, IdempotencyMismatch
+from ganger.store.log import EventLog, ExtraWrite
 from ganger.worker.admitted_requests import AdmittedRequests
 from ganger.worker.atomic_commit import Committer, NewBatch, Write
 from ganger.worker.cluster_view import ClusterView
@@ -33,8 +33,8 @@ CLUSTER_NAME_RULE = "must be a lowercase RFC 1123 subdomain, such as 'team-a'"
 class Cluster(ClusterView):
     """A ClusterView with the ways to append to its log. A write has `lock` until it is committed."""
 
-    log: AppendingLog | Branch
-    _log_class = AppendingLog
+    log: EventLog | Branch
+    _log_class = EventLog
     _is_snapshot_due = False
 
     @cached_property

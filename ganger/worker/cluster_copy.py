@@ -14,7 +14,7 @@ from ganger.domain.events import Event, subjects_of_event
 from ganger.domain.state.state import State
 from ganger.store.chain import LogHead, StoredEvent
 from ganger.store.continued_log import ContinuedLog
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster_view import ClusterView
 from ganger.worker.folded_log import FoldedLog
@@ -104,7 +104,7 @@ class ClusterCopy(ClusterView):
 class _LogOfCopy(ContinuedLog):
     """A search makes thousands of copies, and reads few events. So it encodes and indexes them on demand."""
 
-    def __init__(self, trunk: EventLog, events: Sequence[Event], index: SubjectIndex) -> None:
+    def __init__(self, trunk: LogReader, events: Sequence[Event], index: SubjectIndex) -> None:
         super().__init__(trunk, events[0].position - 1)
         self._events = events
         self._index = index

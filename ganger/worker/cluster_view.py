@@ -14,7 +14,7 @@ from ganger.domain.state.budgets import BudgetCounts
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import MANIFESTS_AT_A_TIME
 from ganger.store.errors import DamageFound
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.worker.clocks import Clock
 from ganger.worker.folded_log import FoldedLog, open_caches
 from ganger.worker.object_views import (
@@ -41,7 +41,7 @@ def random_uid() -> str:
 class ClusterView(FoldedLog):
     """A FoldedLog that returns its objects as the Kubernetes API would show them."""
 
-    _log_class: ClassVar[type[EventLog]] = EventLog
+    _log_class: ClassVar[type[LogReader]] = LogReader
     _new_uid: Callable[[], str] = staticmethod(random_uid)
 
     @classmethod
@@ -62,7 +62,7 @@ class ClusterView(FoldedLog):
         return cluster
 
     @classmethod
-    def of_log(cls, log: EventLog, *, clock: Clock) -> Self:
+    def of_log(cls, log: LogReader, *, clock: Clock) -> Self:
         """Return the cluster of a stored log. Its State is only folded when it is first read."""
         snapshots, samples = open_caches(log)
         return cls(log, snapshots, clock=clock, samples=samples, is_lazy=True)

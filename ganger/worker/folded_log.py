@@ -24,7 +24,7 @@ from ganger.store.errors import (
     StoreWentBack,
     UnreadableSpan,
 )
-from ganger.store.log import MAX_POSITION, EventLog, before_log_start_error
+from ganger.store.log_reader import MAX_POSITION, LogReader, before_log_start_error
 from ganger.store.patience import current_patience, limited_patience
 from ganger.store.read_memory import forget_reads
 from ganger.store.saved_states import state_at_start
@@ -61,7 +61,7 @@ class FoldedLog:
 
     def __init__(
         self,
-        log: EventLog,
+        log: LogReader,
         snapshots: Snapshots | None,
         *,
         clock: Clock,
@@ -365,7 +365,7 @@ class FoldedLog:
             return first_state(self.log)
 
 
-def open_caches(log: EventLog) -> tuple[Snapshots, TimelineSampleCache]:
+def open_caches(log: LogReader) -> tuple[Snapshots, TimelineSampleCache]:
     """Return the snapshots and the samples that are stored beside `log`."""
     return (
         Snapshots(log.store, log.stream, format=SNAPSHOT_FORMAT),
@@ -373,7 +373,7 @@ def open_caches(log: EventLog) -> tuple[Snapshots, TimelineSampleCache]:
     )
 
 
-def first_state(log: EventLog) -> State:
+def first_state(log: LogReader) -> State:
     """Return an empty State, or the saved one if `log` is a window of a longer log.
 
     Raises CorruptLog if it has a format that this program does not know.

@@ -17,17 +17,17 @@ from ganger.domain.events.hash_chain import GENESIS, chained_hash
 from ganger.domain.events.upcasters import encode_event_for_append
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
-from ganger.store.appending_log import AppendingLog
 from ganger.store.beginnings import LogStart
 from ganger.store.chain import EMPTY_HEAD, CheckedEvent, LogHead, StoredEvent
-from ganger.store.log import MAX_POSITION, PAGE, EventLog
+from ganger.store.log import EventLog
+from ganger.store.log_reader import MAX_POSITION, PAGE, LogReader
 from ganger.worker.clocks import Clock
 from ganger.worker.cluster_view import ClusterView
 lazy from ganger.store.damage_marks import DamageMark
 lazy from ganger.store.engine import Store
 
 
-class ListedLog(EventLog):
+class ListedLog(LogReader):
     """A log of observed events in memory, which has no store.
 
     `read`, `scan`, `scan_positions`, `get` and `hash_at` answer as a store would. The searches and
@@ -191,10 +191,10 @@ class ListedCluster(ClusterView):
 
     def write_to(self, store: Store) -> None:
         """Write the events into `store`, which must not have this cluster. From now on `log` reads there."""
-        written = AppendingLog(store, self.log.stream)
+        written = EventLog(store, self.log.stream)
         for batch in _batches_of(self._events):
             written.append([_draft_of(event) for event in batch], at=batch[0].at)
-        self.log = EventLog(store, self.log.stream)
+        self.log = LogReader(store, self.log.stream)
 
     def event(self, position: int) -> Event:
         return self._events[position - 1] if 0 < position <= len(self._events) else super().event(position)

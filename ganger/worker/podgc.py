@@ -13,7 +13,7 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.objects import NodeAbsence
 from ganger.domain.state.state import State
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.worker.batch import Batch
 from ganger.worker.kubelet import pod_status_of
 
@@ -26,7 +26,7 @@ QUARANTINE = 40 * SECOND
 class PodGC:
     """A simulated Pod garbage collector, which deletes the Pods of deleted nodes after a delay."""
 
-    def __init__(self, log: EventLog | None) -> None:
+    def __init__(self, log: LogReader | None) -> None:
         """Without a `log`, no event counts as imported."""
         self._log = log
         self._imported: dict[int, bool] = {}

@@ -7,14 +7,14 @@ from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.reducer import fold
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.store.damage import remember_damage
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.prepared_snapshots import load_snapshot_to_continue, save_prepared_snapshot
 from ganger.store.retention.pruning import OLD_SPACING
 from ganger.store.snapshots import Snapshot
 from ganger.worker.folded_log import first_state
 
 
-def prepare_snapshots(log: EventLog, progress: Callable[[int, int], None]) -> int:
+def prepare_snapshots(log: LogReader, progress: Callable[[int, int], None]) -> int:
     """Prepare snapshots up to the head of `log`, after those of an earlier run. Return the last position.
 
     Raises DamageFound, since a start trusts the snapshots.

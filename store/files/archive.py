@@ -20,7 +20,7 @@ from ganger.domain.events.hash_chain import GENESIS, chained_hash
 from ganger.store.beginnings import LogStart, LogStartWithEvents, parse_state_line
 from ganger.store.chain import EMPTY_HEAD, ChainChecker, LogHead, StoredEvent
 from ganger.store.errors import BadArchive, StoreError
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.verify import Progress
 from ganger.text.json_structure import MAX_LINE_DEPTH, is_nested_deeper
 
@@ -90,7 +90,7 @@ class Archive:
 
 
 def export_log(
-    log: EventLog,
+    log: LogReader,
     out: BinaryIO,
     *,
     beginning: LogStartWithEvents | None = None,
@@ -108,7 +108,7 @@ def export_log(
 
 
 def head_and_export_lines(
-    log: EventLog,
+    log: LogReader,
     *,
     beginning: LogStartWithEvents | None = None,
     until: int | None = None,
@@ -256,7 +256,7 @@ def _format_hashed_line(digest: bytes, middle: bytes, line: bytes) -> bytes:
     return b"%b%b%b%b}\n" % (_PREFIX, digest.hex().encode(), middle, line)
 
 
-def _log_head_at_position(log: EventLog, position: int, first: LogHead) -> LogHead:
+def _log_head_at_position(log: LogReader, position: int, first: LogHead) -> LogHead:
     if position == first.position:
         return first
     event = log.get(position)

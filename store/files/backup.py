@@ -61,7 +61,7 @@ from ganger.store.files.compression import (
 )
 from ganger.store.files.importing import CHUNK, import_in_transaction, split_into_chunks
 from ganger.store.leases import is_settled, mark_as_settled
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.releases import (
     BASELINE,
     BEGINNING_RELEASES,
@@ -116,7 +116,7 @@ class IntactPart(NamedTuple):
     is_start_unchecked: bool = False
 
 
-Salvage = Callable[[EventLog], IntactPart | None]
+Salvage = Callable[[LogReader], IntactPart | None]
 """Returns the part of a log that is to be saved, or None for the whole log."""
 
 
@@ -207,7 +207,7 @@ def write_backup(
         with now.read_transaction() as connection:
             heads = _read_stream_heads(connection)
         if salvage is not None:
-            heads = [_limit_to_part(each, salvage(EventLog(now, each.name))) for each in heads]
+            heads = [_limit_to_part(each, salvage(LogReader(now, each.name))) for each in heads]
         return _write_clusters(now, [each for each in heads if each.position], out, progress)
 
 
@@ -414,7 +414,7 @@ def _is_saved_key(stream: _StreamHead) -> ColumnElement[bool]:
 def _export_verified_log(
     store: Store, out: _HashingWriter, stream: _StreamHead, progress: Callable[[int], None] | None
 ) -> LogHead:
-    log = EventLog(store, stream.name)
+    log = LogReader(store, stream.name)
     with remember_damage(log):
         if stream.start is None:
             verify_log_start(log)

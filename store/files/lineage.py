@@ -7,7 +7,7 @@ from typing import BinaryIO
 from ganger.store.engine import Store
 from ganger.store.files.archive import Archive
 from ganger.store.files.backup import skim_backup
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 
 
 class Lineage(Enum):
@@ -21,10 +21,10 @@ class Lineage(Enum):
 def compare_with_backup(store: Store, backup: BinaryIO) -> dict[str, Lineage]:
     """Return the lineage of each cluster in the backup. Raises BadBackup."""
     with store.consistent_view() as now:
-        return skim_backup(backup, lambda name, archive: _lineage_of(EventLog(now, name), archive))
+        return skim_backup(backup, lambda name, archive: _lineage_of(LogReader(now, name), archive))
 
 
-def hash_in_log(log: EventLog, position: int) -> str | None:
+def hash_in_log(log: LogReader, position: int) -> str | None:
     """Return the hexadecimal hash at a position; None if the log lacks that position."""
     start = log.head_before_start()
     if position < start.position:
@@ -33,7 +33,7 @@ def hash_in_log(log: EventLog, position: int) -> str | None:
     return None if event is None else event.hash.hex()
 
 
-def _lineage_of(log: EventLog, old: Archive) -> Lineage:
+def _lineage_of(log: LogReader, old: Archive) -> Lineage:
     last = old.header.last_position
     if last >= log.position_before_start():
         return Lineage.CONTINUED if hash_in_log(log, last) == old.header.head_hash else Lineage.OTHER

@@ -21,7 +21,7 @@ from ganger.store.beginnings import LogStart, event_checksum
 from ganger.store.brief_lock import lock_stream_briefly
 from ganger.store.damage_marks import Damage, mark_damage_as_removed
 from ganger.store.errors import StoreLocked
-from ganger.store.log import PAGE, EventLog
+from ganger.store.log_reader import PAGE, LogReader
 from ganger.store.report_cache import CacheUpdate, replace_checkpoint
 from ganger.store.retention.stored_lines import decompress_line
 from ganger.store.subject_index import delete_index_entries
@@ -45,7 +45,7 @@ OLD_SPACING: Final = 20_000
 
 
 def move_log_start(
-    log: EventLog,
+    log: LogReader,
     start: LogStart,
     carried: Sequence[int],
     *,
@@ -78,7 +78,7 @@ def move_log_start(
 
 
 def delete_pruned_rows(
-    log: EventLog, progress: Progress | None = None, *, damage: Sequence[Damage] = ()
+    log: LogReader, progress: Progress | None = None, *, damage: Sequence[Damage] = ()
 ) -> None:
     """Delete the rows left over from before the log's new start, and thin out its old snapshots."""
     with log.consistent_view() as now, now.store.read_transaction() as connection:
@@ -98,7 +98,7 @@ def delete_pruned_rows(
     rows.delete_surplus_snapshots()
 
 
-def count_events_up_to(log: EventLog, position: int) -> int:
+def count_events_up_to(log: LogReader, position: int) -> int:
     query = (
         select(func.count())
         .join_from(streams, events, events.c.stream_id == streams.c.id)
@@ -111,7 +111,7 @@ def count_events_up_to(log: EventLog, position: int) -> int:
 class _OldRows:
     """Deletes a stream's rows from before its start: finds them without a lock, then deletes by key."""
 
-    def __init__(self, log: EventLog, stream_id: int, begins: int) -> None:
+    def __init__(self, log: LogReader, stream_id: int, begins: int) -> None:
         self._log = log
         self._id = stream_id
         self._begins = begins

@@ -7,9 +7,9 @@ from sqlalchemy import update
 
 from ganger.api.clusters import Clusters
 from ganger.store import tables
-from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import Store
 from ganger.store.errors import StoreUnavailable
+from ganger.store.log import EventLog
 from ganger.worker.clocks import SystemClock, VirtualClock
 from ganger.worker.cluster import Cluster
 from support.objects.build import VIRTUAL_START_US, node, pod
@@ -26,7 +26,7 @@ def store(sqlite_store: Store) -> Store:
 
 
 def _types(store: Store, name: str) -> list[str]:
-    return [event.type for event in AppendingLog(store, name).history("Pod/default/p")]
+    return [event.type for event in EventLog(store, name).history("Pod/default/p")]
 
 
 def test_server_schedules_pods_in_existing_and_newly_opened_clusters(store: Store) -> None:
@@ -58,7 +58,7 @@ def test_a_cluster_that_is_damaged_does_not_stop_the_others(store: Store) -> Non
 
 
 def test_closed_server_aborts_loading_a_cluster_with_a_long_log(store: Store) -> None:
-    AppendingLog(store, "long").append(drafts(10_000), at=VIRTUAL_START_US)
+    EventLog(store, "long").append(drafts(10_000), at=VIRTUAL_START_US)
     clusters = Clusters(store, "default", clock=SystemClock, work=False)
     clusters.close()
     with pytest.raises(StoreUnavailable):

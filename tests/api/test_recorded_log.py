@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from ganger.domain.events import NotWatched
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.worker.cycle_worker import Worker
 from support.objects.build import node, pod
 from support.running.advising import Advising
@@ -15,7 +15,7 @@ from support.running.record_writing import NODE, listed_pod, seen, writer_of
 POD = listed_pod("default/p")
 
 
-def _record(api: Api) -> EventLog:
+def _record(api: Api) -> LogReader:
     """A recorder begins after the server has opened the empty cluster. Its Pod would fit."""
     log = api.served.cluster.log
     writer_of(log).write([seen(NODE), seen(POD)], {})

@@ -6,7 +6,7 @@ import pytest
 import yaml
 
 from ganger.store.engine import open_store
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from support.commands.cli_world import Ganger, MemoryCluster
 from support.objects.build import Manifest, group, node, pod
 
@@ -18,7 +18,7 @@ def as_yaml(*manifests: Manifest) -> str:
 def head(folder: Path) -> int:
     store = open_store(str(folder / "ganger.db"), create=False)
     try:
-        return EventLog(store, "default").head().position
+        return LogReader(store, "default").head().position
     finally:
         store.close()
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.verify import verify_log
 from support.commands.cli_world import SETTINGS, Ganger, MemoryCluster
 from support.commands.forking import Forked, python
@@ -130,7 +130,7 @@ def test_backup_and_restore_reject_bad_paths_and_leave_the_store_intact(
 ) -> None:
     (folder / "older").touch()
     assert text in ganger.error("db", *words)
-    verify_log(EventLog(memory_cluster.store, "default"), deep=True)
+    verify_log(LogReader(memory_cluster.store, "default"), deep=True)
 
 
 @pytest.mark.parametrize(

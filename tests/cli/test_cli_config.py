@@ -8,7 +8,7 @@ import pytest
 import yaml
 
 from ganger.store.engine import open_store
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from support.commands.cli_world import Ganger, Golden, MemoryCluster
 from support.objects.build import node
 
@@ -121,7 +121,7 @@ def test_invalid_config_error_lists_location_and_all_faults_and_sets_nothing(
         "extenders: Forbidden: ganger calls no extenders]"
     )
     with closing(open_store("ganger.db", create=False)) as store:
-        assert str(EventLog(store, "default").head().position) == memory_cluster.position
+        assert str(LogReader(store, "default").head().position) == memory_cluster.position
 
 
 def test_config_set_rejects_input_with_several_yaml_documents(

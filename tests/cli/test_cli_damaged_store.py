@@ -13,11 +13,11 @@ from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.reducer import fold
-from ganger.store.appending_log import AppendingLog
 from ganger.store.damage import remember_damage
 from ganger.store.engine import Store, open_store
 from ganger.store.errors import MarkedAsDamaged, StoreError
 from ganger.store.files.compression import first_line_of
+from ganger.store.log import EventLog
 from ganger.store.tables import events
 from ganger.store.verify import verify_log
 from ganger.worker.clocks import VirtualClock
@@ -88,7 +88,7 @@ def test_damage_that_a_read_only_server_finds_stops_all_writers_until_a_repair(
         assert WAY_OUT in " ".join((answer.out + answer.err).split())
     with pytest.raises(MarkedAsDamaged, match="position 9"):
         cluster.log.append(drafts(1), at=0)  # the writer has the head in memory
-    AppendingLog(store, "other").append(drafts(1), at=0)
+    EventLog(store, "other").append(drafts(1), at=0)
 
     replace_line(store, 9, line)  # from here on, only the mark knows of the damage
     with server_of(location, read_only=False) as api:
@@ -250,7 +250,7 @@ def test_salvage_saves_the_intact_part_and_keeps_the_evidence(cluster, store, ga
     assert event_rows(store) == evidence
     assert ganger("--store", "new.db", "get", "nodes", "-o", "json").out == objects
     with closing(open_store("new.db", create=False)) as new:
-        assert list(AppendingLog(new, "default").read()) == expected
+        assert list(EventLog(new, "default").read()) == expected
         Cluster.open(new, "default", clock=cluster.clock).apply([node("new")])
     removed = json.loads(ganger.out("--store", "new.db", "log", "verify", "-o", "json"))["removedDamage"]
     assert [each["first"] for each in removed] == list(damage)

@@ -12,9 +12,9 @@ import pytest
 import yaml
 
 from ganger.cli.commands.test import write_junit_xml
-from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import open_store
 from ganger.store.errors import StoreLocked
+from ganger.store.log import EventLog
 from support.objects.build import group, node, pod
 from support.stores.drafts import draft
 
@@ -86,10 +86,10 @@ def test_lockless_reader_raises_store_locked_after_a_concurrent_write(sqlite_pat
     with full_disk():
         reader = open_store(sqlite_path, create=False, read_only=True)
     with closing(reader), closing(open_store(sqlite_path, create=False)) as writer:
-        assert AppendingLog(reader, "default").head().position == 0
-        AppendingLog(writer, "default").append([draft()], at=1)
+        assert EventLog(reader, "default").head().position == 0
+        EventLog(writer, "default").append([draft()], at=1)
         with pytest.raises(StoreLocked, match="was changed while it was read"):
-            AppendingLog(reader, "default").head()
+            EventLog(reader, "default").head()
 
 
 @pytest.mark.parametrize(

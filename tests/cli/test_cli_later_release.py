@@ -8,9 +8,9 @@ import pytest
 import zstandard
 
 from ganger.domain.state.snapshots.codec import FORMAT
-from ganger.store.appending_log import AppendingLog
 from ganger.store.errors import StoreUpgraded
 from ganger.store.leases import acquire
+from ganger.store.log import EventLog
 from ganger.store.releases import THIS_RELEASE
 from support.paths import REPO
 from support.releases.later_release import LATER, LATER_REVISION, NODE_ADDED, commands_of, write_later_release
@@ -56,7 +56,7 @@ def assert_refused(ganger, location, feature):
 
 
 def running_writer(store):
-    log = AppendingLog(store, "other")
+    log = EventLog(store, "other")
     log.append([draft()], at=1)
     return log
 

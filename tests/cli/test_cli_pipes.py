@@ -12,7 +12,7 @@ import pytest
 from ganger.store.engine import Store
 from ganger.store.files.archive import export_log
 from ganger.store.leases import acquire
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from support.commands.cli_world import SETTINGS, Ganger, MemoryCluster
 from support.commands.forking import Forked
 from support.objects.build import node
@@ -61,7 +61,7 @@ def test_log_import_does_not_lock_the_store_while_reading_a_slow_pipe(
             assert lease.result(timeout=GENEROUS_S).epoch == 1
         finally:
             out, _ = importing.communicate(large_log[2 * PIPE :], timeout=GENEROUS_S)
-    head = EventLog(store, "default").head()
+    head = LogReader(store, "default").head()
     assert out.decode() == f"{head.position} {head.hash.hex()}\n"
     assert head.position == 12
 

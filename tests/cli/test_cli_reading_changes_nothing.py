@@ -16,7 +16,7 @@ from sqlalchemy import create_engine
 from ganger.store.engine import open_store, schema_versions
 from ganger.store.errors import StoreLocked, StoreReadOnly
 from ganger.store.location import parse_location
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.schema_revision import REVISION
 from support.objects.build import group, node, pod
 
@@ -173,4 +173,4 @@ def test_read_only_store_rejects_writes_and_detects_concurrent_changes(sqlite_pa
             pass
         os.utime(sqlite_path, (1, 1))
         with pytest.raises(StoreLocked, match="was changed while it was read"):
-            EventLog(store, "default").head()
+            LogReader(store, "default").head()

@@ -9,7 +9,7 @@ import pytest
 
 from ganger.domain.errors import Forbidden
 from ganger.store.engine import open_store
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from support.commands.cli_world import Ganger
 from support.running.advising import bound
 from support.running.record_writing import NODE, cluster_of, listed_pod, seen, writer_of
@@ -19,19 +19,19 @@ POD = seen(listed_pod("default/p"))
 
 
 @pytest.fixture
-def recorded(folder: Path) -> Iterator[EventLog]:
+def recorded(folder: Path) -> Iterator[LogReader]:
     """A record with a Pod that waits for a Node."""
     (folder / "node.json").write_text(json.dumps(NODE))
     (folder / "config.json").write_text(json.dumps(CONFIG))
     with closing(open_store(str(folder / "ganger.db"), create=True, durable=False)) as store:
-        log = EventLog(store, "default")
+        log = LogReader(store, "default")
         writer_of(log).write([POD], {"pods": "7"})
         yield log
 
 
 @pytest.mark.parametrize("line", ["run", "apply -f node.json", "delete pod p", "config set -f config.json"])
 def test_writing_commands_refuse_to_change_a_recorded_log(
-    ganger: Ganger, recorded: EventLog, line: str
+    ganger: Ganger, recorded: LogReader, line: str
 ) -> None:
     before = recorded.head()
     assert "'default' is a record of a cluster that another scheduler schedules" in ganger.error(
@@ -41,9 +41,9 @@ def test_writing_commands_refuse_to_change_a_recorded_log(
 
 
 def test_fork_of_a_recorded_log_accepts_changes_but_rejects_a_recorder(
-    ganger: Ganger, recorded: EventLog
+    ganger: Ganger, recorded: LogReader
 ) -> None:
-    before, fork = recorded.head(), EventLog(recorded.store, "fork")
+    before, fork = recorded.head(), LogReader(recorded.store, "fork")
     assert "would let Pod default/p start" in ganger("whatif", "-f", "node.json", "--save", "fork").out
     assert cluster_of(fork).state.pods["default/p"].node == "n"
     assert ganger("--cluster", "fork", "delete", "pod", "p").code == 0
@@ -52,14 +52,14 @@ def test_fork_of_a_recorded_log_accepts_changes_but_rejects_a_recorder(
         writer_of(fork)
 
 
-def test_recorded_log_can_be_replayed_exported_and_imported(ganger: Ganger, recorded: EventLog) -> None:
+def test_recorded_log_can_be_replayed_exported_and_imported(ganger: Ganger, recorded: LogReader) -> None:
     for line in ("replay", "log export out.jsonl", "replay out.jsonl", "--cluster copy log import out.jsonl"):
         assert ganger(*line.split()).code == 0, line
-    assert EventLog(recorded.store, "copy").head() == recorded.head()
+    assert LogReader(recorded.store, "copy").head() == recorded.head()
     assert "is a record" in ganger.error("--cluster", "copy", "delete", "pod", "p")
 
 
-def test_history_shows_a_pod_binding_only_once(ganger: Ganger, recorded: EventLog) -> None:
+def test_history_shows_a_pod_binding_only_once(ganger: Ganger, recorded: LogReader) -> None:
     writer, placed = writer_of(recorded), bound(listed_pod("default/p"), "n")
     for version, more in (("8", {}), ("9", {"labels": {"a": "b"}})):
         metadata = placed["metadata"] | {"resourceVersion": version} | more

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import Store
+from ganger.store.log import EventLog
 from support.commands.cli_world import Ganger, sample_cluster
 from support.objects.build import VIRTUAL_START_US
 from support.running.observed import RECORDINGS
@@ -53,9 +53,9 @@ def test_record_retain_rejects_values_that_are_not_valid_ages(ganger: Ganger, ag
 def test_db_size_counts_rows_and_bytes_per_cluster_and_event_type(
     ganger: Ganger, store: Store, location: str
 ) -> None:
-    log = AppendingLog(store, "a")
+    log = EventLog(store, "a")
     log.append([*drafts(3), draft("p0", kind="PodBound")], at=1)
-    AppendingLog(store, "b").append(drafts(1), at=1)
+    EventLog(store, "b").append(drafts(1), at=1)
     size = json.loads(ganger.out("--store", location, "db", "size", "-o", "json"))
     a, b = size["clusters"]
     assert [(each["name"], each["rows"]) for each in a["eventTypes"]] == [("PodAdded", 3), ("PodBound", 1)]

@@ -4,7 +4,7 @@ import pytest
 
 from ganger.domain.events import HoldPaused
 from ganger.domain.kube.times import SECOND
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from support.commands.cli_world import open_new_store
 from support.failing_cluster.kubelets import Fault
 from support.running.api_world import Api
@@ -51,7 +51,7 @@ def stage_paused_hold(log):
 def test_history_describes_each_setback_and_the_job_page_loads(ganger, folder, stage, words):
     store = open_new_store(folder / "ganger.db")
     try:
-        stage(EventLog(store, "default"))
+        stage(LogReader(store, "default"))
         for more in ((), ("--story",)):
             said = ganger("history", "job/train", "-n", "red", *more)
             assert (said.code, words in " ".join(said.out.split())) == (0, True)

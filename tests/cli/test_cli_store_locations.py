@@ -8,9 +8,9 @@ import pytest
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 from sqlalchemy import create_engine
 
-from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import open_store
 from ganger.store.location import parse_location
+from ganger.store.log import EventLog
 from ganger.store.verify import verify_log
 from support.stores.drafts import draft, drafts
 from support.stores.postgres import pgbouncer
@@ -121,7 +121,7 @@ def test_store_leaves_no_session_state_behind_in_pgbouncer(pooled):
     )
     for _ in range(2):
         with closing(open_store(pooled, create=False)) as store:
-            log = AppendingLog(store, "default")
+            log = EventLog(store, "default")
             for _ in range(10):
                 log.append([draft()], at=1)
             log.append(drafts(300), at=1)

@@ -8,8 +8,8 @@ from collections.abc import Iterator
 import pytest
 
 from ganger.domain.events.envelope import decode_line
-from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import open_store
+from ganger.store.log import EventLog
 from ganger.store.verify import verify_log
 from support.commands.forking import Forked
 from support.paths import PROGRAMS
@@ -76,7 +76,7 @@ def test_append_killed_at_any_step_is_atomic_and_safe_to_retry(
 def assert_atomic_and_retry(location: str, stream: str, scenario: str, *, whole: bool = False) -> None:
     """Assert that the reopened store has all of the batch or none; then retry as a client would."""
     store = open_store(location, create=False, durable=False)
-    log = AppendingLog(store, stream)
+    log = EventLog(store, stream)
     before = 0 if scenario == "first" else BEFORE
     size = len(batch_of(scenario))
     head = verify_log(log, deep=True).position
@@ -109,7 +109,7 @@ def test_sigkill_loses_no_acknowledged_event_and_leaves_no_half_batch(
     nominated = int(last[-1]) if last else acknowledged * (acknowledged + 1) // 2
 
     store = open_store(location, create=False, durable=False)
-    log = AppendingLog(store, "default")
+    log = EventLog(store, "default")
     assert verify_log(log, deep=True).position >= nominated
     batches: dict[int, int] = {}
     for event in log.read():

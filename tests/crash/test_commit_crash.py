@@ -13,7 +13,7 @@ from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.state.state import State
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import Store, open_store
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
@@ -128,7 +128,7 @@ def test_worker_killed_at_any_step_binds_no_partial_gang_and_is_resumed(
     for step in count(1, every):
         apply_work(store, f"s{step}")
         killed = killer.killed(f"s{step}", step)
-        log = EventLog(store, f"s{step}")
+        log = LogReader(store, f"s{step}")
         head = log.head()
         assert log.get(head.position + 1) is None
         if head.hash not in finished:

@@ -23,7 +23,7 @@ from ganger.record.obstacles import ObstacleReason
 from ganger.record.progress import KindStats, RecorderProgress
 from ganger.schedule.scheduler_metrics import SchedulerMetrics
 from ganger.store.background_verifier import BackgroundVerifier
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.space import StoreSpace
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -64,7 +64,7 @@ def scheduler_families(folder):
 def verification_families(folder):
     with closing(open_new_store(folder / "verified.db")) as store:
         verifier = BackgroundVerifier(store)
-        verifier.add_log(EventLog(store, "prod"), 0)
+        verifier.add_log(LogReader(store, "prod"), 0)
         return DamageMetrics(verifier).collect()
 
 

@@ -24,7 +24,7 @@ from ganger.report.projection import build_projection
 from ganger.report.report import build_report
 from ganger.store import tables
 from ganger.store.engine import open_store
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.paths import DATA
@@ -84,7 +84,9 @@ def test_a_change_that_is_seen_late_after_a_cut_counts_alike_without_caches(tmp_
 
 def read_events(path):
     with closing(open_store(str(path), create=False, read_only=True)) as store:
-        return [EVENT_READER.decode_event(each.type, each.line) for each in EventLog(store, "default").read()]
+        return [
+            EVENT_READER.decode_event(each.type, each.line) for each in LogReader(store, "default").read()
+        ]
 
 
 class Killed(BaseException):

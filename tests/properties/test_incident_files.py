@@ -28,7 +28,7 @@ from ganger.replay.replay import ArchivedLog, StoredLog, replay
 from ganger.store.chain import LogHead
 from ganger.store.files.archive import export_log, format_event_line, format_header_line, read_archive
 from ganger.store.files.importing import import_log
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.verify import verify_log
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -36,14 +36,14 @@ from support.objects.memory_clusters import Lines, MemoryCluster, lines_of
 from support.objects.strategies import default_clusters
 from support.suite.rounds import rounds
 
-NewLog = Callable[[], EventLog]
+NewLog = Callable[[], LogReader]
 ORIGINALS = re.compile(
     rb"\b([ns][0-3]|g[0-2](-[0-4])?|lost|dedicated|example|default/|00000000-0000-4000-8000-\w+)(?![\w-])"
 )
 """What random logs have in the way of names, namespaces, labels' keys and uids."""
 
 
-def cluster_of(memory_cluster: MemoryCluster, log: EventLog) -> Cluster:
+def cluster_of(memory_cluster: MemoryCluster, log: LogReader) -> Cluster:
     """The same log in a store."""
     stored = Lines(lines_of(memory_cluster)).stored
     last = stored[-1]
@@ -53,7 +53,7 @@ def cluster_of(memory_cluster: MemoryCluster, log: EventLog) -> Cluster:
     return opened(log, memory_cluster.now)
 
 
-def opened(log: EventLog, now: int) -> Cluster:
+def opened(log: LogReader, now: int) -> Cluster:
     return Cluster.open(log.store, log.stream, clock=VirtualClock(now))
 
 
@@ -64,7 +64,7 @@ def redacted(cluster: Cluster, after: int = 0) -> bytes:
     return out.getvalue()
 
 
-def imported(log: EventLog, file: bytes) -> EventLog:
+def imported(log: LogReader, file: bytes) -> LogReader:
     """`log` with the content of `file`, which `ganger log import` would take."""
     with NamedTemporaryFile() as kept:
         kept.write(file)
@@ -128,7 +128,7 @@ def test_redacted_log_has_same_decisions_and_leaks_no_original_name(
         assert ORIGINALS.findall(texts) == []
 
 
-def decisions(log: EventLog, begin: int) -> list[object]:
+def decisions(log: LogReader, begin: int) -> list[object]:
     """What was decided, nodes and Pods told by their place in the order of their names."""
     found: list[object] = []
     bound: list[PodBound] = []

@@ -29,10 +29,10 @@ from ganger.report.rows import Projection
 from ganger.report.tracker import JobTracker
 from ganger.store import report_cache, tables
 from ganger.store.append import EventBatch
-from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import open_store
 from ganger.store.files.compression import open_archive
 from ganger.store.files.importing import import_log
+from ganger.store.log import EventLog
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.paths import DATA
@@ -83,9 +83,7 @@ class WholeLog:
     def __init__(self, seed):
         with TemporaryDirectory() as folder, closing(open_new_store(Path(folder, "a.db"))) as store:
             play_jobs(PlayedCluster(store, Random(seed)))
-            events = [
-                EVENT_READER.decode_event(e.type, e.line) for e in AppendingLog(store, "default").read()
-            ]
+            events = [EVENT_READER.decode_event(e.type, e.line) for e in EventLog(store, "default").read()]
         self.batches = [
             EventBatch(drafts=[encode_event_for_append(each.payload, actor="a") for each in same], at=at)
             for at, same in groupby(events, key=lambda each: each.at)
@@ -97,7 +95,7 @@ class WholeLog:
         self.rows = Projection(events[0].at, events[-1].at, jobs, capacity)
 
     def written_to(self, store):
-        AppendingLog(store, "default").append_all(self.batches)
+        EventLog(store, "default").append_all(self.batches)
         return open_cluster(store)
 
 

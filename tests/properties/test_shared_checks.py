@@ -16,7 +16,7 @@ from ganger.domain.kube.policy import MILLION, GpuPolicy
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.history.lookup.jobs import all_jobs
 from ganger.store.engine import open_store
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.why.case.equal_jobs import representative_case
 from ganger.why.waiting.many_jobs import ManyJobs, gpu_demand_of
 from support.failing_cluster.jobs import Job, JobController
@@ -118,7 +118,7 @@ def followers_in_sweeps(seed):
         TemporaryDirectory() as folder,
         closing(open_store(Path(folder, "ganger.db"), create=True, durable=False)) as store,
     ):
-        sweeps, followers = RepeatedJobs(EventLog(store, "sweeps"), Random(seed)), 0
+        sweeps, followers = RepeatedJobs(LogReader(store, "sweeps"), Random(seed)), 0
         for step in range(6):
             sweeps.step()
             if step >= 4:

@@ -13,7 +13,7 @@ from ganger.replay.replay import ArchivedLog, StoredLog
 from ganger.replay.steps import LogView, fold_steps
 from ganger.store.catalog import stream_names
 from ganger.store.engine import open_store
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.testing.lines import as_replay_source, events_of, initial_state_of
 from ganger.testing.strategies import MACHINE_ACTIONS, memory_clusters
 from support.paths import DATA, REPO
@@ -83,4 +83,4 @@ def test_effects_with_claims_other_schedulers_and_a_real_api_server(name, tmp_pa
     with closing(open_store(tmp_path / "ganger.db", create=False)) as store:
         assert stream_names(store)
         for stream in stream_names(store):
-            assert_effects_rebuild_queue_and_quorums(StoredLog(EventLog(store, stream)))
+            assert_effects_rebuild_queue_and_quorums(StoredLog(LogReader(store, stream)))

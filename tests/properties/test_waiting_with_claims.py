@@ -6,7 +6,7 @@ import pytest
 
 from ganger.domain.kube.phrase import Ref
 from ganger.interpreting.findings.finding import Outlook
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.testing.memory_cluster import MemoryCluster
 from ganger.why.question import why_job
 from support.objects import devices
@@ -78,7 +78,7 @@ def test_outlook_is_what_happens_when_the_other_jobs_end(sqlite_store, make_disk
     cluster = busy_cluster(random, make_disks)
     while has_started(cluster):
         cluster = busy_cluster(random, make_disks)
-    logged = in_log(cluster, EventLog(sqlite_store, "default"))
+    logged = in_log(cluster, LogReader(sqlite_store, "default"))
     answer = why_job(logged, Ref.parse("PodGroup/default/g"), now=cluster.now, budget=None)
 
     for key in [key for key in cluster.state.pods if key.startswith("default/job-")]:

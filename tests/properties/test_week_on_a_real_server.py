@@ -4,7 +4,7 @@ from contextlib import ExitStack, closing
 
 import pytest
 
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.api_servers.real_api_server import needs_assets, wait_until
@@ -31,7 +31,7 @@ def test_each_command_agrees_with_a_short_week(tmp_path, scheduler):
         else:
             stack.enter_context(real.kube_scheduler())
             stack.enter_context(recording(real, str(path)))
-        wait_until(lambda: EventLog(store, "default").head().position, "the log has begun")
+        wait_until(lambda: LogReader(store, "default").head().position, "the log has begun")
         logged = Cluster.open(store, "default", clock=VirtualClock(0))
         for number, truth in enumerate(RealWeek(real, logged, scheduler).play()):
             copy = tmp_path / f"moment-{number}.db"

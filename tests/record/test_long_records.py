@@ -18,7 +18,7 @@ from ganger.history.times.moments import Moment
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import Store, open_store
 from ganger.store.files.backup import restore_backup, write_backup
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.verify import verify_log
 from ganger.whatif.whatif import whatif
 from ganger.why.question import why
@@ -36,7 +36,7 @@ from support.suite.rounds import rounds
 def test_backup_taken_during_writes_and_prunes_restores_and_resumes_recording(
     store: Store, tmp_path: Path
 ) -> None:
-    log, stop = EventLog(store, "default"), threading.Event()
+    log, stop = LogReader(store, "default"), threading.Event()
     writer = writer_of(log)
     writer.write([seen(listed_pod("a/old")), seen(listed_pod("a/p0"))], {"pods": "0"})
 
@@ -62,7 +62,7 @@ def test_backup_taken_during_writes_and_prunes_restores_and_resumes_recording(
 
     with closing(open_store(str(tmp_path / "new.db"), create=True)) as new:
         restore_backup(new, io.BytesIO(file.getvalue()))
-        restored = EventLog(new, "default")
+        restored = LogReader(new, "default")
         assert verify_log(restored, deep=True) == head
         again = writer_of(restored)
         listed = "a/old", f"a/p{again.resource_versions()['pods']}", "a/new"
@@ -115,7 +115,7 @@ def test_whatif_from_past_position_includes_pod_created_and_deleted_later(sqlite
     assert [each.entity for each in found.differences] == ["Pod/default/big"]
 
 
-def test_open_watch_gap_survives_pruning(log: EventLog) -> None:
+def test_open_watch_gap_survives_pruning(log: LogReader) -> None:
     writer = writer_of(log)
     gaps = [
         NotWatched(cause="paused", kinds=("pods",), since=1, until=2),
@@ -135,7 +135,7 @@ def test_open_watch_gap_survives_pruning(log: EventLog) -> None:
 def test_record_with_retain_prunes_history_of_deleted_pods(
     sqlite_store: Store, sqlite_path: Path, tmp_path: Path
 ) -> None:
-    log = EventLog(sqlite_store, "default")
+    log = LogReader(sqlite_store, "default")
     with (
         ChangingApiServer().running() as server,
         closing(RecordProcess(server.url, str(sqlite_path), tmp_path)) as recorder,

@@ -26,7 +26,7 @@ from ganger.interpreting.workloads.trimming.observed_manifests import best_effor
 from ganger.record.writer import RecordWriter
 from ganger.store.engine import Store
 from ganger.store.errors import StoreFull
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.recorder_pages import RecorderResumeState
 from support.running.observed import FOREIGN, RECORDINGS, read_changes
 from support.running.record_writing import (
@@ -84,7 +84,7 @@ def test_observer_restored_from_journal_emits_the_same_events(
 @given(path=st.sampled_from(PATHS), data=st.data())
 @settings(max_examples=rounds(5, full=100))
 def test_restarts_change_no_byte_of_the_log(
-    new_log: Callable[[], EventLog], path: Path, data: st.DataObject
+    new_log: Callable[[], LogReader], path: Path, data: st.DataObject
 ) -> None:
     observations = _recording(path)
     stops = sorted(data.draw(st.lists(st.integers(0, len(observations)), min_size=1, max_size=3)))
@@ -132,7 +132,7 @@ def test_journal_is_empty_after_all_objects_are_deleted(path: Path, data: st.Dat
 @pytest.mark.slow(one_in=5)
 @EACH_RECORDING
 def test_empty_relists_delete_all_recorded_pods_groups_and_nodes(path: Path, sqlite_store: Store) -> None:
-    log, observations = EventLog(sqlite_store, "c"), _recording(path)
+    log, observations = LogReader(sqlite_store, "c"), _recording(path)
     writer_of(log).write(observations, {})
     writer = writer_of(log)
     for group, kind in sorted({(each.api_group, each.kind) for each in observations}, reverse=True):
@@ -142,7 +142,7 @@ def test_empty_relists_delete_all_recorded_pods_groups_and_nodes(path: Path, sql
     assert [*state.pods, *state.groups, *state.composites, *state.node_records] == []
 
 
-def test_namespaced_relist_deletes_only_missing_pods_of_that_namespace(log: EventLog) -> None:
+def test_namespaced_relist_deletes_only_missing_pods_of_that_namespace(log: LogReader) -> None:
     writer_of(log).write(_pods("a/stays", "a/goes", "a/bad", "ab/other"), {})
     writer = writer_of(log)
     writer.begin_list("", "Pod", "a")
@@ -153,7 +153,7 @@ def test_namespaced_relist_deletes_only_missing_pods_of_that_namespace(log: Even
     assert event_keys(writer.write([replace(UNREADABLE, change="DELETED")], {})) == ["PodDeleted a/bad"]
 
 
-def test_empty_relist_of_one_gang_api_does_not_delete_gangs_of_others(log: EventLog) -> None:
+def test_empty_relist_of_one_gang_api_does_not_delete_gangs_of_others(log: LogReader) -> None:
     writer = writer_of(log)
     implied = listed_pod(
         "a/p",
@@ -171,7 +171,7 @@ def test_empty_relist_of_one_gang_api_does_not_delete_gangs_of_others(log: Event
         assert writer.end_list(group, kind, None, {}) == []
 
 
-def test_resource_versions_and_write_time_persist_without_any_event(log: EventLog) -> None:
+def test_resource_versions_and_write_time_persist_without_any_event(log: LogReader) -> None:
     cluster = cluster_of(log)
     writer = RecordWriter(cluster, "uid-a")
     writer.write([], {"pods": "1", "nodes": "2"})
@@ -183,7 +183,7 @@ def test_resource_versions_and_write_time_persist_without_any_event(log: EventLo
 
 
 def test_failed_commit_is_rolled_back_and_can_be_retried(
-    log: EventLog, monkeypatch: pytest.MonkeyPatch
+    log: LogReader, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     add = RecorderResumeState.add_page
 
@@ -221,7 +221,7 @@ def test_failed_commit_is_rolled_back_and_can_be_retried(
     ],
 )
 def test_malformed_object_is_logged_once_and_rest_of_batch_is_recorded(
-    log: EventLog, bad: dict[str, Any], monkeypatch: pytest.MonkeyPatch
+    log: LogReader, bad: dict[str, Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     reduce = reducer.REDUCERS[PodAdded]
 
@@ -243,7 +243,7 @@ def test_malformed_object_is_logged_once_and_rest_of_batch_is_recorded(
 
 
 def test_state_and_journal_pages_do_not_grow_with_deleted_jobs(
-    log: EventLog, monkeypatch: pytest.MonkeyPatch
+    log: LogReader, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(journal, "COMPACTION_SLACK", 20)
     cluster = cluster_of(log)
@@ -260,7 +260,7 @@ def test_state_and_journal_pages_do_not_grow_with_deleted_jobs(
     assert len(encode_state(cluster.state)) == empty
 
 
-def test_version_1_log_header_is_read_with_keep_scheduling_default(log: EventLog) -> None:
+def test_version_1_log_header_is_read_with_keep_scheduling_default(log: LogReader) -> None:
     writer_of(log)
     (first,) = log.read()
     old = first.line.replace(b'"version":6', b'"version":1').replace(b'"scope":{},', b"")
@@ -273,7 +273,7 @@ def test_version_1_log_header_is_read_with_keep_scheduling_default(log: EventLog
     )
 
 
-def test_writer_with_other_cluster_or_keep_flag_is_refused_without_takeover(log: EventLog) -> None:
+def test_writer_with_other_cluster_or_keep_flag_is_refused_without_takeover(log: LogReader) -> None:
     writer = writer_of(log)
     with pytest.raises(Forbidden, match=r"another cluster .* uid-a there, uid-b here"):
         writer_of(log, "uid-b")
@@ -282,14 +282,14 @@ def test_writer_with_other_cluster_or_keep_flag_is_refused_without_takeover(log:
     assert event_keys(writer.write(_pods("a/p"), {})) == ["PodAdded a/p"]
 
 
-def test_recording_into_a_simulated_log_is_refused(log: EventLog) -> None:
+def test_recording_into_a_simulated_log_is_refused(log: LogReader) -> None:
     cluster_of(log).apply([NODE])
     with pytest.raises(Forbidden, match="is a simulated cluster"):
         writer_of(log)
 
 
 @pytest.mark.parametrize("late", [["a/p"], ["a/q"], []], ids=["the same", "another", "only versions"])
-def test_old_recorder_cannot_write_after_a_new_one_takes_over(log: EventLog, late: list[str]) -> None:
+def test_old_recorder_cannot_write_after_a_new_one_takes_over(log: LogReader, late: list[str]) -> None:
     old = writer_of(log)
     old.resource_versions()
     new = writer_of(log)
@@ -300,7 +300,7 @@ def test_old_recorder_cannot_write_after_a_new_one_takes_over(log: EventLog, lat
     assert (log.head().position, writer_of(log).resource_versions()) == (2, {"pods": "2"})
 
 
-def test_only_one_of_concurrent_writers_of_different_clusters_gets_the_log(log: EventLog) -> None:
+def test_only_one_of_concurrent_writers_of_different_clusters_gets_the_log(log: LogReader) -> None:
     with ThreadPoolExecutor() as pool:
         begun = [pool.submit(writer_of, log, identity) for identity in "abcd"]
     assert sorted(type(each.exception()).__name__ for each in begun) == [*["Forbidden"] * 3, "NoneType"]

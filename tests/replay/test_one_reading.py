@@ -12,7 +12,7 @@ from ganger.cli.main import run
 from ganger.replay.replay import ArchivedLog, StoredLog, replay
 from ganger.store.errors import BadArchive
 from ganger.store.files.archive import export_log
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.tables import subjects
 from support.objects.build import node, pod
 from support.paths import REPO
@@ -22,15 +22,15 @@ INCIDENT = REPO / "examples/incidents/too-few-gpus.jsonl"
 
 
 @pytest.fixture
-def advised_log(sqlite_store) -> EventLog:
+def advised_log(sqlite_store) -> LogReader:
     recorder = Advising(sqlite_store, node("n", cpu="1"))
     for name in ("a", "b"):
         recorder.see(refused(pod(name, cpu="2")))
     assert len(recorder.advice) == 2
-    return EventLog(sqlite_store, "default")
+    return LogReader(sqlite_store, "default")
 
 
-def exported(log: EventLog, path: Path) -> ArchivedLog:
+def exported(log: LogReader, path: Path) -> ArchivedLog:
     with path.open("wb") as file:
         export_log(log, file)
     return ArchivedLog(path)

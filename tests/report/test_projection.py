@@ -30,9 +30,9 @@ from ganger.report.projection import build_projection, sum_jobs_at_times
 from ganger.report.report import build_report
 from ganger.report.tracker import JobTracker
 from ganger.store.append import EventBatch
-from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import open_store
 from ganger.store.errors import StoreError, StoreFull
+from ganger.store.log import EventLog
 from ganger.store.report_cache import BlockLost, CachedReport, ReportCache
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -48,7 +48,7 @@ def batches(tmp_path_factory):
     path = tmp_path_factory.mktemp("log") / "a.db"
     path.write_bytes(lzma.decompress((DATA / "releases/4db36eea/gpu-schedule.db.xz").read_bytes()))
     with closing(open_store(str(path), create=False, read_only=True)) as store:
-        by_time = groupby(events_of(AppendingLog(store, "default")), key=lambda event: event.at)
+        by_time = groupby(events_of(EventLog(store, "default")), key=lambda event: event.at)
         return [
             EventBatch(drafts=[encode_event_for_append(e.payload, actor="a") for e in same], at=at)
             for at, same in by_time
@@ -70,7 +70,7 @@ def open_cluster(log, now=0):
 
 
 def filled_log(store, batches):
-    log = AppendingLog(store, "default")
+    log = EventLog(store, "default")
     log.append_all(batches)
     return log
 
@@ -87,7 +87,7 @@ def assert_equals_full_fold(cluster):
 
 def assert_reports_as_unpruned(cluster, batches):
     """Compare the time after the cut with a new log of these batches."""
-    twin = AppendingLog(cluster.log.store, f"{cluster.log.stream}-{len(batches)}")
+    twin = EventLog(cluster.log.store, f"{cluster.log.stream}-{len(batches)}")
     twin.append_all(batches)
     found = build_projection(cluster)
     expected = assert_equals_full_fold(open_cluster(twin))._replace(notes=found.notes)
@@ -183,7 +183,7 @@ def test_a_cache_that_cannot_be_decoded_is_built_again(sqlite_store, batches):
 
 def test_the_cache_of_another_log_is_not_used(sqlite_store, batches):
     build_projection(open_cluster(filled_log(sqlite_store, batches)))
-    other = AppendingLog(sqlite_store, "other")
+    other = EventLog(sqlite_store, "other")
     other.append_all([replace(each, at=each.at + SECOND) for each in batches])
     for table in ("report_jobs", "report_checkpoints"):
         execute_sql(
@@ -196,7 +196,7 @@ def test_the_cache_of_another_log_is_not_used(sqlite_store, batches):
 def test_read_only_process_folds_each_event_once(sqlite_path, sqlite_store, batches, folded_positions):
     log = filled_log(sqlite_store, batches[:-9])
     with closing(open_store(str(sqlite_path), create=False, read_only=True)) as store:
-        reader = open_cluster(AppendingLog(store, "default"))
+        reader = open_cluster(EventLog(store, "default"))
         build_projection(reader)
         log.append_all(batches[-9:])
         assert_equals_full_fold(reader)
@@ -309,7 +309,7 @@ def test_building_caches_replaces_what_is_damaged_or_missing(
 def test_a_writer_fills_the_caches_as_the_log_grows(store, batches, monkeypatch):
     monkeypatch.setattr(caches, "LOOK_EVERY_S", 0.01)
     monkeypatch.setattr(caches, "MAX_LAG_EVENTS", 1)
-    log, save, saves = AppendingLog(store, "default"), ReportCache.save, threading.Semaphore(0)
+    log, save, saves = EventLog(store, "default"), ReportCache.save, threading.Semaphore(0)
     monkeypatch.setattr(ReportCache, "save", lambda *arguments: save(*arguments) or saves.release())
     with caches.fill_caches_in_background(store):
         for part in (batches[:20], batches[20:40]):
@@ -434,7 +434,7 @@ def test_read_only_role_gets_full_projection_without_updating_cache(postgres_url
     log.append_all(batches[40:])
     standby = f"{postgres_url}&options=-c%20default_transaction_read_only%3Don"
     with closing(open_store(standby, create=False)) as store:
-        assert_equals_full_fold(cluster := open_cluster(AppendingLog(store, "default")))
+        assert_equals_full_fold(cluster := open_cluster(EventLog(store, "default")))
     assert [note.partition(":")[0] for note in cluster.notes] == ["the cache of reports was not saved"]
     assert load_cache(log) == before
 

@@ -8,7 +8,7 @@ from ganger.domain.kube.policy import GpuPolicy
 from ganger.schedule.api_requests import no_response_placeholder
 from ganger.schedule.binder import POSITION_ANNOTATION
 from ganger.schedule.claims.readiness import ClaimsAwaited, ClaimsFailed
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from support.api_servers.unreliable_api_server import conditions_of, refusal, with_conditions
 from support.running.binding_world import BindingWorld
 
@@ -19,7 +19,7 @@ ALL_KINDS = pytest.mark.parametrize(
 
 @pytest.fixture
 def world(sqlite_store):
-    world = BindingWorld(EventLog(sqlite_store, "c"), {"n": 3})
+    world = BindingWorld(LogReader(sqlite_store, "c"), {"n": 3})
     world.turn()
     return world
 

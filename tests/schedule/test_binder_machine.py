@@ -11,7 +11,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, ru
 from ganger.domain.events import NotUnderstood, PodEvicted
 from ganger.replay.replay import StoredLog, replay
 from ganger.schedule.api_requests import no_response_placeholder
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from support.api_servers.unreliable_api_server import conditions_of, refusal, with_conditions
 from support.running.binding_world import BindingWorld
 from support.suite.rounds import rounds
@@ -192,7 +192,7 @@ class BinderMachine(RuleBasedStateMachine):
 def test_bindings_and_evictions_are_safe_in_any_order(sqlite_store):
     names = count()
     run_state_machine_as_test(
-        lambda: BinderMachine(EventLog(sqlite_store, f"c-{next(names)}")),
+        lambda: BinderMachine(LogReader(sqlite_store, f"c-{next(names)}")),
         settings=settings(
             max_examples=rounds(20, full=100),
             stateful_step_count=25,

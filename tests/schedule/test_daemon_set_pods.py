@@ -21,7 +21,7 @@ from ganger.exporting.redact import redact_log
 from ganger.interpreting.observing.observer import Observation
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.files.importing import import_log
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.testing.differences import derived_indexes
 from ganger.testing.memory_cluster import entities_with_missed_retry
 from ganger.why.question import why
@@ -225,7 +225,7 @@ def test_no_retry_is_missed_and_a_snapshot_leaves_the_same_room(policy, steps):
 @pytest.fixture
 def blocked(sqlite_store):
     """A scheduler's log in which a DaemonSet's Pod needs half of the node that the Pod `large` wants."""
-    world = BindingWorld(EventLog(sqlite_store, "real"), {"n": 2})
+    world = BindingWorld(LogReader(sqlite_store, "real"), {"n": 2})
     world.commit([ev.SchedulerConfigured(scheduler_names=("ganger",))])
     agent = daemon()
     agent["spec"]["containers"][0] |= {"image": "i", "resources": {"requests": {"cpu": "1"}}}
@@ -253,7 +253,7 @@ def test_log_replays_also_after_redaction(blocked):
     redact_log(blocked.log, file, codes={}, spool=BytesIO)
     file.seek(0)
     import_log(blocked.log.store, "shared", file)
-    for log in (blocked.log, EventLog(blocked.log.store, "shared")):
+    for log in (blocked.log, LogReader(blocked.log.store, "shared")):
         result = replay(StoredLog(log))
         assert (result.same, result.attempts) == (True, 1)
 

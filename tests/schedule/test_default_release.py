@@ -10,7 +10,7 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.why.question import why
 from support.running.binding_world import BindingWorld
 
@@ -41,7 +41,7 @@ class World(BindingWorld):
     """The gang `a` wants all three nodes. Its Pods on n0 and n1 are in the way of any other gang of two."""
 
     def __init__(self, store, config=DEFAULT, owner=OF_JOB):
-        super().__init__(EventLog(store, "default"), {"n0": 1, "n1": 1, "n2": 1})
+        super().__init__(LogReader(store, "default"), {"n0": 1, "n1": 1, "n2": 1})
         self.commit([config.for_scheduler("ganger")])
         self._owner = owner
 

@@ -26,7 +26,7 @@ from ganger.interpreting.workloads.queues.kueue import reading
 from ganger.schedule import status_reporter
 from ganger.schedule.api_requests import ServerAnswer
 from ganger.schedule.scheduler_metrics import SchedulerMetrics
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.why.checks.runner import headline_text_for
 from support.objects import submitted_jobs
 from support.running.binding_world import BindingWorld
@@ -112,7 +112,7 @@ def test_scheduler_retains_no_objects_of_deleted_jobs(sqlite_store, monkeypatch,
         monkeypatch.setattr(module, size, 1)
     monkeypatch.setattr(queue, "_SPARE_ENTRIES", -100)  # a heap drops its outdated entries at once
     monkeypatch.setattr(status_reporter, "EXPLAINING_SHARE", 0)  # each refusal is explained
-    world = BindingWorld(EventLog(sqlite_store, "c"), {"n": 2})
+    world = BindingWorld(LogReader(sqlite_store, "c"), {"n": 2})
     world.server.edit("Node", "n", "status", allocatable={"cpu": "2", "memory": "1Gi", "pods": "9"})
     world.server.put(cron_job_with_cpus("fits", "2"))
     world.server.put(cron_job_with_cpus("too-large", "3"))
@@ -144,7 +144,7 @@ def test_scheduler_retains_no_objects_of_deleted_jobs(sqlite_store, monkeypatch,
 
 
 def test_manifest_cache_is_invalidated_when_the_log_rolls_back(sqlite_store):
-    world = BindingWorld(EventLog(sqlite_store, "c"), {})
+    world = BindingWorld(LogReader(sqlite_store, "c"), {})
     world.add_pod("p")
     world.watch()
 

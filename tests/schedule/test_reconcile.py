@@ -7,7 +7,7 @@ from ganger.domain.kube.messages import PREEMPTED, victim_disruption_text
 from ganger.record.handover import SchedulerRole, role_change_events
 from ganger.record.writer import RecordWriter
 from ganger.schedule.reconcile import BatchReconciler
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.worker.cycle_worker import Decider
 from support.objects.build import node, pod
 from support.running.record_writing import cluster_of, seen
@@ -25,7 +25,7 @@ def observed_pod(on=None, *, scheduler="ganger", status=None, uid="u1", change="
 
 class Record:
     def __init__(self, store):
-        self.cluster = cluster_of(EventLog(store, "default"))
+        self.cluster = cluster_of(LogReader(store, "default"))
         self.writer = RecordWriter(self.cluster, "uid", reconciler=BatchReconciler)
         self.writer.write((), {}, role_change_events(self.cluster.state, SchedulerRole("ganger")))
         body = node("n1")

@@ -12,7 +12,7 @@ from ganger.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
 from ganger.simulate.scenarios import read_scenario, run_scenario
 from ganger.store.engine import Store, open_store
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from support.paths import SCENARIOS
 from support.suite.rounds import rounds
 
@@ -56,8 +56,8 @@ def faults(store: Store, folder: Path, text: str) -> list[str]:
         re.sub(r"(\{kind: \w+, name: [\w-]+), contains:(?! .selector #)", r"\1, whole: true, contains:", text)
     )
     found = run_scenario(store, read_scenario(path), folder.name).faults
-    assert replay(StoredLog(EventLog(store, folder.name))).same
-    redact_log(EventLog(store, folder.name), BytesIO(), codes={}, spool=BytesIO)  # it decides again
+    assert replay(StoredLog(LogReader(store, folder.name))).same
+    redact_log(LogReader(store, folder.name), BytesIO(), codes={}, spool=BytesIO)  # it decides again
     return found
 
 

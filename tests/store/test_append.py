@@ -9,18 +9,18 @@ from ganger.domain.errors import PositionConflict
 from ganger.domain.events.envelope import decode_line
 from ganger.domain.events.hash_chain import GENESIS, chained_hash
 from ganger.store.append import EventBatch
-from ganger.store.appending_log import AppendingLog
 from ganger.store.errors import IdempotencyMismatch, StaleEpoch
 from ganger.store.leases import acquire
+from ganger.store.log import EventLog
 from ganger.store.verify import verify_log
 from support.stores.drafts import draft, drafts
 
-NewLog = Callable[[], AppendingLog]
+NewLog = Callable[[], EventLog]
 BULK = 300  # more than PostgreSQL writes in one statement
 
 
 @pytest.mark.parametrize("size", [1, 3, BULK])
-def test_a_batch_gets_the_next_positions(log: AppendingLog, size: int) -> None:
+def test_a_batch_gets_the_next_positions(log: EventLog, size: int) -> None:
     log.append(drafts(2), at=1)
     appended = log.append(drafts(size), at=7)
 
@@ -34,7 +34,7 @@ def test_a_batch_gets_the_next_positions(log: AppendingLog, size: int) -> None:
     verify_log(log, deep=True)
 
 
-def test_hash_chain_starts_at_genesis_and_continues_across_batches(log: AppendingLog) -> None:
+def test_hash_chain_starts_at_genesis_and_continues_across_batches(log: EventLog) -> None:
     log.append([draft()], at=1)
     log.append([draft()], at=1)
     one, two = log.read()
@@ -42,9 +42,7 @@ def test_hash_chain_starts_at_genesis_and_continues_across_batches(log: Appendin
     assert two.hash == chained_hash(one.hash, two.line)
 
 
-def test_streams_of_one_store_have_independent_positions_and_times(
-    log: AppendingLog, new_log: NewLog
-) -> None:
+def test_streams_of_one_store_have_independent_positions_and_times(log: EventLog, new_log: NewLog) -> None:
     other = new_log()
     log.append(drafts(3), at=5)
     assert other.append(drafts(2), at=1).last == 2
@@ -53,14 +51,14 @@ def test_streams_of_one_store_have_independent_positions_and_times(
     assert [verify_log(each, deep=True).position for each in (log, other)] == [3, 2]
 
 
-def test_earlier_timestamp_is_clamped_to_that_of_the_previous_event(log: AppendingLog) -> None:
+def test_earlier_timestamp_is_clamped_to_that_of_the_previous_event(log: EventLog) -> None:
     log.append([draft()], at=10)
     log.append([draft()], at=4)
     log.append([draft()], at=11)
     assert [event.at for event in log.read()] == [10, 10, 11]
 
 
-def test_an_empty_batch_appends_nothing(log: AppendingLog) -> None:
+def test_an_empty_batch_appends_nothing(log: EventLog) -> None:
     assert log.append([], at=1)[:2] == (1, 0)
     before = log.append([draft()], at=1)
     assert log.append([], at=9, idempotency_key="k") == (2, 1, before.head_hash, False)
@@ -70,7 +68,7 @@ def test_an_empty_batch_appends_nothing(log: AppendingLog) -> None:
 @pytest.mark.parametrize("size", [0, 1, BULK])
 @pytest.mark.parametrize("expected", [0, 1, 3])
 def test_wrong_expected_position_raises_conflict_and_appends_nothing(
-    log: AppendingLog, expected: int, size: int
+    log: EventLog, expected: int, size: int
 ) -> None:
     log.append(drafts(2), at=1)
     with pytest.raises(PositionConflict) as caught:
@@ -80,9 +78,9 @@ def test_wrong_expected_position_raises_conflict_and_appends_nothing(
     assert log.append(drafts(size), at=1, expected=2).last == 2 + size
 
 
-def test_append_notices_events_appended_by_another_event_log_instance(log: AppendingLog) -> None:
+def test_append_notices_events_appended_by_another_event_log_instance(log: EventLog) -> None:
     """Each object has its own cache of the ids of subjects."""
-    other = AppendingLog(log.store, log.stream)
+    other = EventLog(log.store, log.stream)
     log.append([draft("a")], at=1)
     other.append([draft("b"), draft("c")], at=2)
     assert log.append([draft("c"), draft("d")], at=3).first == 4
@@ -93,7 +91,7 @@ def test_append_notices_events_appended_by_another_event_log_instance(log: Appen
     verify_log(log, deep=True)
 
 
-def test_repeated_idempotency_key_returns_first_result_without_appending(log: AppendingLog) -> None:
+def test_repeated_idempotency_key_returns_first_result_without_appending(log: EventLog) -> None:
     first = log.append(drafts(2), at=1, idempotency_key="k")
     log.append([draft("later")], at=2)
     again = log.append(drafts(2), at=3, expected=0, epoch=77, idempotency_key="k")
@@ -101,12 +99,12 @@ def test_repeated_idempotency_key_returns_first_result_without_appending(log: Ap
     assert log.head().position == 3
 
 
-def test_idempotency_keys_are_scoped_to_their_stream(log: AppendingLog, new_log: NewLog) -> None:
+def test_idempotency_keys_are_scoped_to_their_stream(log: EventLog, new_log: NewLog) -> None:
     log.append([draft("a")], at=1, idempotency_key="k")
     assert not new_log().append([draft("b")], at=1, idempotency_key="k").replayed
 
 
-def test_idempotency_key_reused_for_different_events_is_rejected(log: AppendingLog) -> None:
+def test_idempotency_key_reused_for_different_events_is_rejected(log: EventLog) -> None:
     log.append(drafts(2), at=1, idempotency_key="k")
     for others in (drafts(1), drafts(3), [draft("p0"), draft("p1", cause=1)], []):
         with pytest.raises(IdempotencyMismatch):
@@ -114,13 +112,13 @@ def test_idempotency_key_reused_for_different_events_is_rejected(log: AppendingL
     assert log.head().position == 2
 
 
-def test_rejected_append_does_not_consume_its_idempotency_key(log: AppendingLog) -> None:
+def test_rejected_append_does_not_consume_its_idempotency_key(log: EventLog) -> None:
     with pytest.raises(PositionConflict):
         log.append([draft()], at=1, expected=5, idempotency_key="k")
     assert not log.append([draft()], at=1, idempotency_key="k").replayed
 
 
-def test_append_with_stale_lease_epoch_is_rejected(log: AppendingLog) -> None:
+def test_append_with_stale_lease_epoch_is_rejected(log: EventLog) -> None:
     old = acquire(log.store, log.stream, "one")
     log.append([draft()], at=1, epoch=old.epoch)
     new = acquire(log.store, log.stream, "two", abandoned=old.epoch)
@@ -132,7 +130,7 @@ def test_append_with_stale_lease_epoch_is_rejected(log: AppendingLog) -> None:
 
 
 @pytest.mark.parametrize("size", [1, BULK])
-def test_an_error_in_a_transaction_cancels_its_batches(log: AppendingLog, size: int) -> None:
+def test_an_error_in_a_transaction_cancels_its_batches(log: EventLog, size: int) -> None:
     def append_then_fail() -> None:
         with log.transaction() as pending:
             pending.append(EventBatch(drafts=drafts(size, "new"), at=2, idempotency_key="k"))
@@ -147,25 +145,23 @@ def test_an_error_in_a_transaction_cancels_its_batches(log: AppendingLog, size: 
     verify_log(log, deep=True)
 
 
-def test_a_transaction_reads_what_another_instance_appended(log: AppendingLog) -> None:
+def test_a_transaction_reads_what_another_instance_appended(log: EventLog) -> None:
     log.append([draft("a")], at=1)
-    AppendingLog(log.store, log.stream).append([draft("b"), draft("c")], at=1)
+    EventLog(log.store, log.stream).append([draft("b"), draft("c")], at=1)
     with log.transaction() as pending:
         assert pending.head.position == 3
         assert [event.position for event in log.read(1)] == [2, 3]
 
 
 @pytest.mark.parametrize("subjects", [("b", "a"), ("a", "a")])
-def test_unsorted_or_duplicate_subjects_raise_value_error(
-    log: AppendingLog, subjects: tuple[str, ...]
-) -> None:
+def test_unsorted_or_duplicate_subjects_raise_value_error(log: EventLog, subjects: tuple[str, ...]) -> None:
     wrong = msgspec.structs.replace(draft(), subjects=subjects)
     with pytest.raises(ValueError, match="sorted"):
         log.append([wrong], at=1)
 
 
 @pytest.mark.parametrize("warm", [False, True], ids=["first append", "later append"])
-def test_a_refused_batch_leaves_the_others_of_its_transaction_intact(log: AppendingLog, warm: bool) -> None:
+def test_a_refused_batch_leaves_the_others_of_its_transaction_intact(log: EventLog, warm: bool) -> None:
     start = log.append(drafts(2), at=1).last if warm else 0
     with log.transaction() as pending:
         assert pending.append(EventBatch(drafts=drafts(2), at=5))[:2] == (start + 1, start + 2)
@@ -186,7 +182,7 @@ def test_a_refused_batch_leaves_the_others_of_its_transaction_intact(log: Append
     verify_log(log, deep=True)
 
 
-def test_a_transaction_of_only_refused_and_empty_batches_appends_nothing(log: AppendingLog) -> None:
+def test_a_transaction_of_only_refused_and_empty_batches_appends_nothing(log: EventLog) -> None:
     log.append([draft()], at=1)
     with log.transaction() as pending:
         with pytest.raises(PositionConflict):
@@ -195,16 +191,16 @@ def test_a_transaction_of_only_refused_and_empty_batches_appends_nothing(log: Ap
     assert log.head().position == 1
 
 
-def test_append_all_appends_nothing_if_a_later_batch_is_refused(log: AppendingLog) -> None:
+def test_append_all_appends_nothing_if_a_later_batch_is_refused(log: EventLog) -> None:
     with pytest.raises(StaleEpoch):
         log.append_all([EventBatch(drafts=drafts(2), at=1), EventBatch(drafts=drafts(1), at=1, epoch=1)])
     assert log.head().position == 0
 
 
 @pytest.mark.parametrize("moved", [1, 2], ids=["by as much as the first batch", "by more"])
-def test_append_all_with_expected_position_is_all_or_nothing(log: AppendingLog, moved: int) -> None:
+def test_append_all_with_expected_position_is_all_or_nothing(log: EventLog, moved: int) -> None:
     log.append([draft()], at=1)
-    AppendingLog(log.store, log.stream).append(drafts(moved), at=1)  # as another process would
+    EventLog(log.store, log.stream).append(drafts(moved), at=1)  # as another process would
     second = EventBatch(drafts=[draft()], at=1)
     with pytest.raises(PositionConflict):
         log.append_all([EventBatch(drafts=[draft()], at=1, expected=1), second])
@@ -215,9 +211,9 @@ def test_append_all_with_expected_position_is_all_or_nothing(log: AppendingLog, 
 
 
 def test_history_stays_complete_after_object_id_cache_eviction(
-    log: AppendingLog, monkeypatch: pytest.MonkeyPatch
+    log: EventLog, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("ganger.store.appending_log.MAX_CACHED_IDS", 3)
+    monkeypatch.setattr("ganger.store.log.MAX_CACHED_IDS", 3)
     for _ in range(3):
         log.append(drafts(5), at=1)
     assert [e.position for e in log.history("Pod/default/p4")] == [5, 10, 15]

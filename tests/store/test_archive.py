@@ -21,22 +21,22 @@ from ganger.store.errors import BadArchive, StoreError, StreamNotEmpty
 from ganger.store.files.archive import export_log, read_archive
 from ganger.store.files.compression import open_archive
 from ganger.store.files.importing import import_log
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.verify import verify_log
 from support.stores.drafts import any_drafts, draft, drafts
 
 ROOT = Path(__file__).resolve().parents[2]
-NewLog = Callable[[], EventLog]
+NewLog = Callable[[], LogReader]
 
 
-def exported(log: EventLog, **options: int) -> bytes:
+def exported(log: LogReader, **options: int) -> bytes:
     """The archive of `log`."""
     out = io.BytesIO()
     export_log(log, out, **options)
     return out.getvalue()
 
 
-def imported(new_log: NewLog, archive: bytes) -> EventLog:
+def imported(new_log: NewLog, archive: bytes) -> LogReader:
     """A new log with the contents of the archive."""
     log = new_log()
     import_log(log.store, log.stream, io.BytesIO(archive))
@@ -44,14 +44,14 @@ def imported(new_log: NewLog, archive: bytes) -> EventLog:
 
 
 @pytest.fixture
-def archive(log: EventLog) -> bytes:
+def archive(log: LogReader) -> bytes:
     """Five events in two batches."""
     log.append(drafts(3), at=1)
     log.append([draft("ü"), draft("b")], at=2)
     return exported(log)
 
 
-def test_export_has_a_header_and_one_hashed_line_per_event(archive: bytes, log: EventLog) -> None:
+def test_export_has_a_header_and_one_hashed_line_per_event(archive: bytes, log: LogReader) -> None:
     header, *lines = archive.splitlines(keepends=True)
     assert json.loads(header) == {
         "chainHash": "0" * 64,
@@ -81,7 +81,7 @@ def test_export_then_import_reproduces_the_same_log(new_log: NewLog, batches: li
     verify_log(back, deep=True)
 
 
-def test_large_log_imports_completely_and_reports_progress(log: EventLog, new_log: NewLog) -> None:
+def test_large_log_imports_completely_and_reports_progress(log: LogReader, new_log: NewLog) -> None:
     for number in range(5):
         log.append([*drafts(1000, f"{number}-"), draft("shared")], at=number)
     told: list[int] = []
@@ -95,7 +95,7 @@ def test_large_log_imports_completely_and_reports_progress(log: EventLog, new_lo
 
 @pytest.mark.parametrize("name", ["x.jsonl", "x.jsonl.zst"])
 def test_plain_and_zstd_archive_files_round_trip(
-    archive: bytes, log: EventLog, new_log: NewLog, tmp_path: Path, name: str
+    archive: bytes, log: LogReader, new_log: NewLog, tmp_path: Path, name: str
 ) -> None:
     path = tmp_path / name
     with open_archive(path, "w") as out:
@@ -111,20 +111,20 @@ def test_plain_and_zstd_archive_files_round_trip(
 
 
 def test_export_until_writes_a_prefix_and_rejects_position_past_head(
-    archive: bytes, log: EventLog, new_log: NewLog
+    archive: bytes, log: LogReader, new_log: NewLog
 ) -> None:
     assert list(imported(new_log, exported(log, until=4)).read()) == list(log.read(0, 4))
     with pytest.raises(StoreError, match="no position 6"):
         exported(log, until=6)
 
 
-def test_empty_log_exports_only_a_header_and_imports_as_empty(log: EventLog, new_log: NewLog) -> None:
+def test_empty_log_exports_only_a_header_and_imports_as_empty(log: LogReader, new_log: NewLog) -> None:
     archive = exported(log)
     assert len(archive.splitlines()) == 1
     assert imported(new_log, archive).head().position == 0
 
 
-def test_import_into_a_non_empty_stream_is_rejected(archive: bytes, log: EventLog, new_log: NewLog) -> None:
+def test_import_into_a_non_empty_stream_is_rejected(archive: bytes, log: LogReader, new_log: NewLog) -> None:
     other = new_log()
     other.append([draft("mine")], at=1)
     with pytest.raises(StreamNotEmpty):
@@ -214,7 +214,7 @@ def test_a_flipped_bit_anywhere_is_found(new_log: NewLog, data: st.DataObject) -
 
 @pytest.mark.parametrize("damage", ["cut", "flip", "flip early"])
 def test_truncated_or_corrupt_zstd_archive_raises_bad_archive(
-    archive: bytes, log: EventLog, tmp_path: Path, damage: str
+    archive: bytes, log: LogReader, tmp_path: Path, damage: str
 ) -> None:
     path = tmp_path / "x.zst"
     compressed = bytearray(zstandard.ZstdCompressor(write_checksum=True).compress(archive))
@@ -264,7 +264,7 @@ def test_a_file_that_windows_saved_has_the_same_events(archive, tmp_path, encodi
 
 
 @pytest.mark.slow(one_in=2)
-def test_the_published_verifier_checks_a_real_export(archive: bytes, log: EventLog, tmp_path: Path) -> None:
+def test_the_published_verifier_checks_a_real_export(archive: bytes, log: LogReader, tmp_path: Path) -> None:
     """The program in the description of the format, which knows nothing of ours."""
     page = (ROOT / "docs/reference/log-format.md").read_text()
     (program,) = re.findall(r"```python\n(.*?)```", page, re.DOTALL)

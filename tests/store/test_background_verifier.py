@@ -7,11 +7,11 @@ from sqlalchemy import delete, event, insert, update
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.events.envelope import decode_line
-from ganger.store.appending_log import AppendingLog
 from ganger.store.background_verifier import BackgroundVerifier
 from ganger.store.beginnings import LogStart, StateLine
 from ganger.store.chain import LogHead
 from ganger.store.engine import Store, open_store
+from ganger.store.log import EventLog
 from ganger.store.retention.pruning import delete_pruned_rows, move_log_start
 from ganger.store.subject_index import SubjectIndexChecker
 from ganger.store.tables import events, objects, streams, subjects
@@ -31,7 +31,7 @@ def log(store, monkeypatch):
     monkeypatch.setattr("ganger.store.background_verifier.PAGE", 5)
     monkeypatch.setattr("ganger.store.subject_index.PAGE", 2)
     monkeypatch.setattr("ganger.store.subject_index._SPAN", 3)
-    log = AppendingLog(store, "default")
+    log = EventLog(store, "default")
     for at in range(3):
         log.append([draft(f"p{number}") for number in range(4)], at=at)
     return log
@@ -44,7 +44,7 @@ def execute(store, statement):
 
 @contextmanager
 def verifying(store):
-    log = AppendingLog(store, "default")
+    log = EventLog(store, "default")
     with closing(BackgroundVerifier(store)) as verifier:
         verifier.add_log(log, log.head().position)
         verifier.start()
@@ -125,7 +125,7 @@ def test_appends_and_a_prune_during_the_check_are_no_damage(log, is_swept):
 
 def test_the_statements_of_a_check_grow_linearly_if_the_whole_index_is_wrong(log):
     def count_statements(name, count):
-        other = AppendingLog(log.store, name)
+        other = EventLog(log.store, name)
         other.append(drafts(count), at=1)
         execute(log.store, update(subjects).values(object_id=subjects.c.object_id + 1000))
         index, statements = checker_of(other), []

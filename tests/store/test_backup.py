@@ -15,7 +15,6 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from ganger.domain.events.envelope import Draft
-from ganger.store.appending_log import AppendingLog
 from ganger.store.beginning_rows import ForkOrigin, read_fork_origin
 from ganger.store.catalog import stream_names
 from ganger.store.chain import StoredEvent
@@ -32,6 +31,7 @@ from ganger.store.files.backup import (
 )
 from ganger.store.files.importing import import_log
 from ganger.store.leases import acquire
+from ganger.store.log import EventLog
 from ganger.store.verify import verify_log
 from support.commands.forking import Forked, python
 from support.paths import PROGRAMS
@@ -70,7 +70,7 @@ def test_restore_recovers_all_logs_forks_and_idempotency_keys_with_new_epochs(
     store: Store, other: Store
 ) -> None:
     """Several clusters, a window of one, a fork, idempotency keys, leases."""
-    first, second = AppendingLog(store, "a"), AppendingLog(store, "ü")
+    first, second = EventLog(store, "a"), EventLog(store, "ü")
     first.append(drafts(3), at=1, idempotency_key="k1")
     second.append([draft("b")], at=2)
     appended = first.append(drafts(2500, "x"), at=3, idempotency_key="k2")
@@ -82,13 +82,13 @@ def test_restore_recovers_all_logs_forks_and_idempotency_keys_with_new_epochs(
 
     saved = restored(other, backup_of(store))
 
-    assert saved == [BackedUpCluster(name, AppendingLog(store, name).head()) for name in ("a", "fork", "ü")]
+    assert saved == [BackedUpCluster(name, EventLog(store, name).head()) for name in ("a", "fork", "ü")]
     for name, head in saved:
-        assert verify_log(AppendingLog(other, name), deep=True) == head
+        assert verify_log(EventLog(other, name), deep=True) == head
         assert events_of(other, name) == events_of(store, name)
     with other.read_transaction() as connection, store.read_transaction() as before:
         assert read_fork_origin(connection, "fork") == read_fork_origin(before, "fork") is not None
-    log = AppendingLog(other, "a")
+    log = EventLog(other, "a")
     assert log.append(drafts(2500, "x"), at=3, idempotency_key="k2") == appended._replace(replayed=True)
     assert log.append([draft("next")], at=4).first == appended.last + 1
     with pytest.raises(StaleEpoch):
@@ -99,7 +99,7 @@ def test_restore_recovers_all_logs_forks_and_idempotency_keys_with_new_epochs(
 
 def events_of(store: Store, name: str) -> list[StoredEvent]:
     """All events of a cluster."""
-    return list(AppendingLog(store, name).read())
+    return list(EventLog(store, name).read())
 
 
 @pytest.mark.slow
@@ -114,7 +114,7 @@ def test_backup_of_a_restored_store_equals_the_original_backup(
         closing(open_store(str(folder / "target.db"), create=True, durable=False)) as target,
     ):
         for number, (name, batch) in enumerate(batches):
-            AppendingLog(source, name).append(batch, at=number, idempotency_key=str(number))
+            EventLog(source, name).append(batch, at=number, idempotency_key=str(number))
         backup = backup_of(source)
         restored(target, backup)
         assert contents(backup_of(target)) == contents(backup)
@@ -145,7 +145,7 @@ def test_backup_during_concurrent_writes_is_a_consistent_prefix(
     assert during, "it went on writing while the backup was made"
 
     restored(other, out.getvalue())
-    log, live = AppendingLog(other, "busy"), AppendingLog(store, "busy")
+    log, live = EventLog(other, "busy"), EventLog(store, "busy")
     assert verify_log(log, deep=True) == saved.head
     assert live.head().position > saved.head.position
     assert live.events_at_positions([saved.head.position])[0].hash == saved.head.hash
@@ -199,7 +199,7 @@ def test_corrupt_backup_is_rejected_and_restores_nothing(
     sqlite_store: Store, tmp_path: Path, change: Callable[[bytes], bytes], text: str
 ) -> None:
     with closing(open_store(str(tmp_path / "source.db"), create=True, durable=False)) as source:
-        AppendingLog(source, "a").append(drafts(4), at=1, idempotency_key="k1")
+        EventLog(source, "a").append(drafts(4), at=1, idempotency_key="k1")
         out = io.BytesIO()
         write_backup(source, out)
     for read in (check_backup, lambda file: restore_backup(sqlite_store, file)):
@@ -216,8 +216,8 @@ def test_backup_of_large_equal_events_is_restored_in_little_memory(
     payload = b'{"a":"%b"}' % (b"a" * (1 << 20))
     large = Draft(type="PodAdded", version=1, subjects=(), payload=payload, actor="test")
     with closing(open_store(str(tmp_path / "source.db"), create=True, durable=False)) as source:
-        AppendingLog(source, "a").append([large] * 200, at=1)
-        backup, head = backup_of(source), AppendingLog(source, "a").head()
+        EventLog(source, "a").append([large] * 200, at=1)
+        backup, head = backup_of(source), EventLog(source, "a").head()
     assert 200 * len(payload) > 2000 * len(backup)
     tracemalloc.start()
     try:
@@ -234,7 +234,7 @@ def test_line_of_a_backup_may_exceed_the_limit_if_the_file_is_large(
     monkeypatch.setattr("ganger.store.files.backup.MAX_LINE_BYTES", 10_000)
     payload = b'{"a":"%b"}' % hashlib.shake_128().hexdigest(50_000).encode()
     large = Draft(type="PodAdded", version=1, subjects=(), payload=payload, actor="test")
-    AppendingLog(sqlite_store, "a").append([large], at=1)
+    EventLog(sqlite_store, "a").append([large], at=1)
     out = io.BytesIO()
     write_backup(sqlite_store, out)
     assert skim_backup(io.BytesIO(compress(out.getvalue())), lambda _, log: len(list(log.events))) == {"a": 1}
@@ -254,24 +254,24 @@ with open(sys.argv[2], "rb") as file:
 @pytest.mark.slow(one_in=2)
 def test_a_restore_that_is_killed_leaves_an_empty_store(location: str, store: Store, tmp_path: Path) -> None:
     with closing(open_store(str(tmp_path / "source.db"), create=True, durable=False)) as source:
-        AppendingLog(source, "a").append(drafts(3000), at=1)
+        EventLog(source, "a").append(drafts(3000), at=1)
         (tmp_path / "backup").write_bytes(backup_of(source))
     killed = subprocess.run([*python(), "-c", KILLED, location, str(tmp_path / "backup")], check=False)
     assert killed.returncode == -signal.SIGKILL
     assert stream_names(store) == []
     (saved,) = restored(store, (tmp_path / "backup").read_bytes())
-    assert verify_log(AppendingLog(store, "a"), deep=True) == saved.head
+    assert verify_log(EventLog(store, "a"), deep=True) == saved.head
 
 
 def test_restore_into_a_non_empty_store_is_rejected(store: Store) -> None:
-    AppendingLog(store, "mine").append([draft()], at=1)
+    EventLog(store, "mine").append([draft()], at=1)
     backup = backup_of(store)
     with pytest.raises(StoreNotEmpty, match="is not empty, it has cluster 'mine': restore into a new store"):
         restore_backup(store, io.BytesIO(backup))
 
 
 def test_the_last_line_has_the_hash_of_all_others(store: Store) -> None:
-    AppendingLog(store, "a").append(drafts(2), at=1)
+    EventLog(store, "a").append(drafts(2), at=1)
     out = io.BytesIO()
     write_backup(store, out)
     *lines, last = out.getvalue().splitlines(keepends=True)

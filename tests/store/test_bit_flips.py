@@ -14,7 +14,7 @@ from ganger.store.engine import Store
 from ganger.store.errors import BadArchive, StoreError
 from ganger.store.files.archive import export_log, read_archive
 from ganger.store.files.importing import import_log
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.verify import verify_log
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -70,7 +70,7 @@ def test_bit_flip_in_any_archive_byte_is_detected_at_its_line(archive: bytes) ->
 
 @pytest.mark.slow
 def test_verify_detects_a_bit_flip_in_any_stored_log_value(cluster: Cluster, archive: bytes) -> None:
-    log = EventLog(cluster.log.store, "copy")
+    log = LogReader(cluster.log.store, "copy")
     import_log(log.store, log.stream, io.BytesIO(archive))
     with log.store.read_transaction() as connection:
         stream_id = connection.execute(
@@ -89,7 +89,7 @@ def test_verify_detects_a_bit_flip_in_any_stored_log_value(cluster: Cluster, arc
     assert found > rounds(100, full=300)
 
 
-def _flip_all(log: EventLog, table: Table, stream_id: int, skipped: set[str]) -> int:
+def _flip_all(log: LogReader, table: Table, stream_id: int, skipped: set[str]) -> int:
     """Flip one bit of every value in the stream's rows of `table`, bytes by bytes; how many were found."""
     owner = table.c.id if table is tables.streams else table.c.stream_id
     with log.store.read_transaction() as connection:
@@ -110,7 +110,7 @@ def _flip_all(log: EventLog, table: Table, stream_id: int, skipped: set[str]) ->
                         continue
                     connection.execute(update(table).where(*same).values(changed))
                 with pytest.raises((CorruptLog, StoreError)) as caught:
-                    verify_log(EventLog(log.store, log.stream), deep=True)
+                    verify_log(LogReader(log.store, log.stream), deep=True)
                 if table is tables.events and name in ("line", "hash"):
                     assert isinstance(caught.value, CorruptLog)
                     assert caught.value.position == row["position"]

@@ -9,14 +9,14 @@ from hypothesis import strategies as st
 from ganger.domain.errors import PositionConflict
 from ganger.domain.events.envelope import Draft
 from ganger.store.append import Appended, EventBatch
-from ganger.store.appending_log import AppendingLog
 from ganger.store.branch import Branch, BranchSnapshots
 from ganger.store.errors import StoreError
+from ganger.store.log import EventLog
 from ganger.store.snapshots import Snapshots
 from support.stores.drafts import SUBJECTS, TYPES, any_drafts, draft, drafts
 
 
-def _append(log: AppendingLog | Branch, events: Sequence[Draft], start: int) -> None:
+def _append(log: EventLog | Branch, events: Sequence[Draft], start: int) -> None:
     """Append each by itself, ten microseconds after the one before."""
     with log.transaction() as pending:
         for at, each in enumerate(events, start):
@@ -38,7 +38,7 @@ def _commit(branch: Branch, batch: EventBatch) -> Appended:
     newest_first=st.booleans(),
 )
 def test_branch_reads_like_one_log_of_shared_then_own_events(
-    new_log: Callable[[], AppendingLog],
+    new_log: Callable[[], EventLog],
     common: list[Draft],
     own: list[Draft],
     after: int,
@@ -66,7 +66,7 @@ def test_branch_reads_like_one_log_of_shared_then_own_events(
         assert list(branch.events_of_type(kind, **chosen)) == list(whole.events_of_type(kind, **chosen))
 
 
-def test_appending_to_a_branch_leaves_the_parent_log_unchanged(log: AppendingLog) -> None:
+def test_appending_to_a_branch_leaves_the_parent_log_unchanged(log: EventLog) -> None:
     log.append(drafts(3), at=1)
     before = log.head()
 
@@ -78,7 +78,7 @@ def test_appending_to_a_branch_leaves_the_parent_log_unchanged(log: AppendingLog
     assert list(branch.read()) != list(log.read())
 
 
-def test_a_transaction_of_a_branch_checks_the_position_and_is_all_or_nothing(log: AppendingLog) -> None:
+def test_a_transaction_of_a_branch_checks_the_position_and_is_all_or_nothing(log: EventLog) -> None:
     def append_twice_at(position: int) -> None:
         with branch.transaction() as pending:
             assert [event.position for event in branch.read(1)] == [2, 3]
@@ -97,18 +97,18 @@ def test_a_transaction_of_a_branch_checks_the_position_and_is_all_or_nothing(log
     assert [event.position for event in branch.history("Pod/default/y")] == [4]
 
 
-def test_branch_does_not_inherit_idempotency_keys_of_its_parent(log: AppendingLog) -> None:
+def test_branch_does_not_inherit_idempotency_keys_of_its_parent(log: EventLog) -> None:
     log.append([draft("a")], at=1, idempotency_key="k")
 
     assert _commit(Branch(log, 1), EventBatch(drafts=[draft("b")], at=1, idempotency_key="k")).first == 2
 
 
-def test_branching_at_a_position_past_the_head_is_rejected(log: AppendingLog) -> None:
+def test_branching_at_a_position_past_the_head_is_rejected(log: EventLog) -> None:
     with pytest.raises(StoreError, match="has no position 1"):
         Branch(log, 1)
 
 
-def test_branch_loads_its_start_or_parent_snapshots_and_saves_none(log: AppendingLog) -> None:
+def test_branch_loads_its_start_or_parent_snapshots_and_saves_none(log: EventLog) -> None:
     log.append(drafts(3), at=1)
     kept = Snapshots(log.store, log.stream, format=1)
     kept.save(1, log.events_at_positions([1])[0].hash, b"old")

@@ -10,30 +10,30 @@ import psycopg
 import pytest
 from sqlalchemy import make_url
 
-from ganger.store.appending_log import AppendingLog
 from ganger.store.databases import postgres
 from ganger.store.engine import Store, open_store
 from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from support.commands.forking import Forked
 from support.stores.drafts import draft
 from support.stores.postgres import Postgres
 from support.stores.waiting import Subscriber, wait_for
 
-NewLog = Callable[[], EventLog]
+NewLog = Callable[[], LogReader]
 
 
 @pytest.fixture
-def heard(log: EventLog) -> Iterator[Subscriber]:
+def heard(log: LogReader) -> Iterator[Subscriber]:
     """What is heard of the stream of `log`."""
     with Subscriber(log.store, log.stream) as heard:
         yield heard
 
 
 @pytest.fixture
-def elsewhere(log: EventLog) -> Iterator[EventLog]:
+def elsewhere(log: LogReader) -> Iterator[LogReader]:
     """The same log through another store object, which shares nothing with the first."""
     store = open_store(log.store.url.render_as_string(hide_password=False), create=False, durable=False)
-    yield AppendingLog(store, log.stream)
+    yield EventLog(store, log.stream)
     store.close()
 
 
@@ -41,7 +41,7 @@ def elsewhere(log: EventLog) -> Iterator[EventLog]:
 def test_subscriber_is_notified_of_each_append(
     heard: Subscriber, writer: str, request: pytest.FixtureRequest
 ) -> None:
-    log: EventLog = request.getfixturevalue(writer)
+    log: LogReader = request.getfixturevalue(writer)
     for position in range(1, 6):
         log.append([draft()], at=1)
         assert heard.wait(position)
@@ -49,7 +49,7 @@ def test_subscriber_is_notified_of_each_append(
 
 
 def test_new_subscriber_learns_position_of_earlier_appends(store: Store) -> None:
-    log = AppendingLog(store, "default")
+    log = EventLog(store, "default")
     log.append([draft(), draft()], at=1)
     with Subscriber(store, "default") as first:
         assert first.wait(2)
@@ -58,12 +58,12 @@ def test_new_subscriber_learns_position_of_earlier_appends(store: Store) -> None
             assert second.wait(2, 0)
 
 
-def test_subscriber_is_notified_of_append_by_another_process(heard: Subscriber, log: EventLog) -> None:
+def test_subscriber_is_notified_of_append_by_another_process(heard: Subscriber, log: LogReader) -> None:
     code = (
         "import sys; from ganger.store.engine import open_store;"
-        "from ganger.store.appending_log import AppendingLog;"
+        "from ganger.store.log import EventLog;"
         "from ganger.domain.events.envelope import Draft;"
-        "log = AppendingLog(open_store(sys.argv[1], create=False), sys.argv[2]);"
+        "log = EventLog(open_store(sys.argv[1], create=False), sys.argv[2]);"
         "log.append([Draft(type='T', version=1, subjects=(), payload=b'{}', actor='t')], at=1)"
     )
     location = log.store.url.render_as_string(hide_password=False)
@@ -80,7 +80,7 @@ def test_any_number_of_streams_takes_one_thread_and_one_connection(store: Store)
         each.__enter__()
     assert threading.active_count() == before + 1
     for stream in streams:
-        AppendingLog(store, stream).append([draft()], at=1)
+        EventLog(store, stream).append([draft()], at=1)
     assert all(each.wait(1) for each in heard)
     assert all(each.positions == [1] for each in heard)
     store.close()
@@ -88,7 +88,7 @@ def test_any_number_of_streams_takes_one_thread_and_one_connection(store: Store)
 
 
 def test_unsubscribed_listener_gets_no_more_notifications(store: Store) -> None:
-    log = AppendingLog(store, "default")
+    log = EventLog(store, "default")
     with Subscriber(store, "default") as first, Subscriber(store, "default") as second:
         log.append([draft()], at=1)
         assert first.wait(1)
@@ -108,7 +108,7 @@ def test_a_subscriber_that_fails_does_not_silence_the_others(
     store.change_feed.subscribe(fail)
     with Subscriber(store, "default") as heard:
         for position in (1, 2):
-            AppendingLog(store, "default").append([draft()], at=1)
+            EventLog(store, "default").append([draft()], at=1)
             assert heard.wait(position)
     assert "internal error after cluster 'default' reached position 1" in caplog.text
 
@@ -117,7 +117,7 @@ def test_closing_the_store_stops_notifications_and_the_feed_thread(store: Store)
     before = threading.active_count()
     with Subscriber(store, "default") as heard:
         store.close()
-        AppendingLog(store, "default").append([draft()], at=1)
+        EventLog(store, "default").append([draft()], at=1)
         assert not heard.wait(1, 0)
     store.change_feed.subscribe(lambda stream, position: None)  # too late, and without effect
     assert threading.active_count() == before
@@ -140,7 +140,7 @@ def test_feed_reconnects_after_lost_connection_and_misses_no_append(
         open_store(f"{postgres_url}&application_name={name}", create=False)
         for name in ("listening", "writing")
     )
-    log = AppendingLog(writing, "default")
+    log = EventLog(writing, "default")
     with Subscriber(listening, "default") as heard, psycopg.connect(postgres.uri, autocommit=True) as admin:
         for position in (1, 2):  # as often as it takes until the writer has all connections that it needs
             log.append([draft()], at=1)

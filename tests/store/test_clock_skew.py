@@ -6,7 +6,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.store.clock_skew import COMPARE_INTERVAL_US, ClockSkew
 from ganger.store.engine import Store
 from ganger.store.errors import ClockWrong
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.worker.clocks import SystemClock, VirtualClock, steady_us, wall_us
 from ganger.worker.cluster import Cluster
 from support.objects.build import node
@@ -110,7 +110,7 @@ def test_a_machine_with_a_wrong_clock_reads_and_does_not_write(postgres_store: S
         cluster.apply([node("n")])
     assert cluster.apply([node("n")], dry_run=True)
     assert cluster.refresh() == []
-    assert EventLog(postgres_store, "default").head().position == 0
+    assert LogReader(postgres_store, "default").head().position == 0
     Cluster.open(postgres_store, "default", clock=SystemClock()).apply([node("n")])
     assert len(cluster.refresh()) == 1
 

@@ -7,8 +7,8 @@ import pytest
 
 from ganger.domain.errors import PositionConflict
 from ganger.domain.events.envelope import decode_line
-from ganger.store.appending_log import AppendingLog
 from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.verify import verify_log
 from support.commands.forking import Forked
 from support.paths import PROGRAMS
@@ -18,7 +18,7 @@ BATCHES = 20
 
 
 @pytest.mark.slow
-def test_concurrent_processes_append_whole_batches_without_gaps(log: EventLog) -> None:
+def test_concurrent_processes_append_whole_batches_without_gaps(log: LogReader) -> None:
     location = log.store.url.render_as_string(hide_password=False)
     command = [str(PROGRAMS / "appending.py"), location, log.stream]
     processes = [
@@ -43,11 +43,11 @@ def test_concurrent_processes_append_whole_batches_without_gaps(log: EventLog) -
 
 
 @pytest.mark.slow(one_in=2)
-def test_concurrent_threads_with_expected_position_lose_no_append(log: EventLog) -> None:
+def test_concurrent_threads_with_expected_position_lose_no_append(log: LogReader) -> None:
     """Only one of those who saw the same head gets in, the others see that they did not."""
 
     def work(name: str) -> int:
-        own = AppendingLog(log.store, log.stream)
+        own = EventLog(log.store, log.stream)
         done = refused = 0
         while done < 20:
             try:
@@ -63,7 +63,7 @@ def test_concurrent_threads_with_expected_position_lose_no_append(log: EventLog)
     assert [len(list(log.history(f"Pod/default/{name}"))) for name in "abcd"] == [20] * 4
 
 
-def test_readers_see_whole_batches_while_writers_write(log: EventLog) -> None:
+def test_readers_see_whole_batches_while_writers_write(log: LogReader) -> None:
     def write() -> None:
         for _ in range(40):
             log.append([draft(f"p{n}") for n in range(5)], at=1)

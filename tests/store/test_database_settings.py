@@ -8,9 +8,9 @@ import psycopg
 import pytest
 from psycopg.conninfo import conninfo_to_dict
 
-from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import open_store, upgrade_store
 from ganger.store.errors import StoreError, StoreLocked
+from ganger.store.log import EventLog
 from ganger.store.snapshots import Snapshots
 from ganger.store.verify import verify_log
 from support.stores.drafts import draft
@@ -55,7 +55,7 @@ def until_sessions_wait(postgres, count=1):
 def test_a_write_that_waited_for_another_succeeds(postgres, postgres_url, is_pooled, isolation, events):
     alter_database(postgres, postgres_url, default_transaction_isolation=isolation)
     with opened(postgres_url, is_pooled) as store, ThreadPoolExecutor(1) as thread:
-        log = AppendingLog(store, "default")
+        log = EventLog(store, "default")
         log.append([draft()], at=1)
         log.head()  # a read changes the isolation of its connection
         with connect(postgres_url) as other:
@@ -107,7 +107,7 @@ def test_a_wait_for_the_log_shortens_the_wait_for_the_next_lock(postgres, postgr
             ).scalar()
 
     with opened(postgres_url) as store, ThreadPoolExecutor(1) as thread:
-        AppendingLog(store, "default").append([draft()], at=1)
+        EventLog(store, "default").append([draft()], at=1)
         with connect(postgres_url) as holder:
             holder.execute("SELECT FROM streams FOR UPDATE")
             left = thread.submit(milliseconds_left)
@@ -127,13 +127,13 @@ def test_the_wait_does_not_begin_again_when_a_writer_ahead_gives_up(postgres, po
         connect(postgres_url) as ahead,
         connect(postgres_url) as holder,
     ):
-        AppendingLog(store, "default").append([draft()], at=1)
+        EventLog(store, "default").append([draft()], at=1)
         holder.execute(lock)
         threads.submit(ahead.execute, lock)
         until_sessions_wait(postgres)
         time.sleep(0.3)
         with pytest.raises(StoreLocked, match=r"is locked.*due to statement timeout"):
-            AppendingLog(store, "default").append([draft()], at=2)
+            EventLog(store, "default").append([draft()], at=2)
 
 
 @POOLING
@@ -157,7 +157,7 @@ def test_settings_for_text_times_and_plans_change_nothing(postgres, bare_postgre
     upgrade_store(bare_postgres_url)
     subject = "Node/研究\\_%"
     with opened(bare_postgres_url, is_pooled) as store:
-        log = AppendingLog(store, "研究")
+        log = EventLog(store, "研究")
         for count in (1, 2, 300):
             head = log.append([draft(subjects=[subject])] * count, at=1)
         snapshots = Snapshots(store, log.stream, format=1)
@@ -174,7 +174,7 @@ def test_a_database_in_another_encoding_works_until_it_lacks_a_character(postgre
     postgres.execute("CREATE DATABASE latin TEMPLATE template0 ENCODING 'LATIN1' LOCALE 'C'")
     upgrade_store(postgres.location("latin"))
     with opened(postgres.location("latin")) as store:
-        log = AppendingLog(store, "default")
+        log = EventLog(store, "default")
         log.append([draft(subjects=["Node/é", "Node0"])], at=1)
         with pytest.raises(StoreError, match="lacks a character: create another database with `createdb"):
             log.append([draft(subjects=["Node/研究"])], at=1)

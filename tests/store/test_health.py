@@ -8,13 +8,13 @@ import pytest
 from ganger.store.engine import Store
 from ganger.store.errors import StoreReadOnly, StoreUnavailable
 from ganger.store.health import HealthChecker, check_writable
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from support.stores.waiting import wait_for
 
 
 def test_check_writable_passes_without_appending_an_event(store: Store) -> None:
     check_writable(store)
-    assert EventLog(store, "default").head().position == 0
+    assert LogReader(store, "default").head().position == 0
 
 
 def test_check_writable_raises_for_a_read_only_database(postgres_store: Store) -> None:

@@ -6,9 +6,9 @@ import sys
 from contextlib import closing
 from pathlib import Path
 
-from ganger.store.appending_log import AppendingLog
 from ganger.store.databases.sqlite import backend
 from ganger.store.engine import open_store
+from ganger.store.log import EventLog
 from support.stores.drafts import drafts
 from support.stores.waiting import wait_for
 
@@ -17,7 +17,7 @@ def events_in_copy(path):
     copy = path.with_name("copy.db")
     subprocess.run(["cp", path, copy], check=True)  # to close the file in this process would drop its locks
     with closing(open_store(copy, create=False, read_only=True)) as store:
-        return AppendingLog(store, "default").head().position
+        return EventLog(store, "default").head().position
 
 
 def test_an_open_store_fills_its_file_once_no_reader_needs_the_old_state(sqlite_path, monkeypatch):
@@ -26,7 +26,7 @@ def test_an_open_store_fills_its_file_once_no_reader_needs_the_old_state(sqlite_
     copy = backend.copy_wal_into_file
     monkeypatch.setattr(backend, "copy_wal_into_file", lambda writer: tries.append(copy(writer)) or tries[-1])
     with closing(open_store(sqlite_path, create=False)) as store:
-        log = AppendingLog(store, "default")
+        log = EventLog(store, "default")
         with log.consistent_view() as old:
             assert old.head().position == 0
             log.append(drafts(21), at=1)
@@ -38,7 +38,7 @@ def test_an_open_store_fills_its_file_once_no_reader_needs_the_old_state(sqlite_
 def test_a_writer_that_ends_beside_a_reader_fills_the_file(sqlite_path):
     with closing(open_store(sqlite_path, create=False, read_only=True)):
         with closing(open_store(sqlite_path, create=False)) as writer:
-            AppendingLog(writer, "default").append(drafts(21), at=1)
+            EventLog(writer, "default").append(drafts(21), at=1)
         assert events_in_copy(sqlite_path) == 21
 
 
@@ -54,7 +54,7 @@ def test_a_failed_checkpoint_is_logged_once_and_tried_again(sqlite_path, monkeyp
 
     monkeypatch.setattr(backend, "copy_wal_into_file", copy_on_bad_disk)
     with closing(open_store(sqlite_path, create=False)) as store:
-        AppendingLog(store, "default").append(drafts(21), at=1)
+        EventLog(store, "default").append(drafts(21), at=1)
         wait_for(lambda: True in tries)
         assert events_in_copy(sqlite_path) == 21
     (message,) = caplog.messages
@@ -64,16 +64,16 @@ def test_a_failed_checkpoint_is_logged_once_and_tried_again(sqlite_path, monkeyp
 
 def test_a_writer_whose_file_cannot_grow_says_so_when_it_ends(sqlite_path):
     with closing(open_store(sqlite_path, create=False)) as store:
-        AppendingLog(store, "default").append(drafts(2000), at=1)
+        EventLog(store, "default").append(drafts(2000), at=1)
     program = f"""
 import os, resource, signal
 from ganger.store.engine import open_store
-from ganger.store.appending_log import AppendingLog
+from ganger.store.log import EventLog
 from support.stores.drafts import drafts
 signal.signal(signal.SIGXFSZ, signal.SIG_IGN)
 resource.setrlimit(resource.RLIMIT_FSIZE, (os.path.getsize({str(sqlite_path)!r}),) * 2)
 store = open_store({str(sqlite_path)!r}, create=False)
-AppendingLog(store, "other").append(drafts(200), at=1)
+EventLog(store, "other").append(drafts(200), at=1)
 store.close()
 """
     tests = Path(__file__).parents[1]
@@ -83,12 +83,12 @@ store.close()
 
     assert f"{sqlite_path}-wal" in ended.stderr
     with closing(open_store(sqlite_path, create=False)) as store:
-        assert AppendingLog(store, "other").head().position == 200
+        assert EventLog(store, "other").head().position == 200
 
 
 def test_a_checkpoint_waits_for_another_writer_without_a_warning(sqlite_path, caplog):
     with closing(open_store(f"sqlite:///{sqlite_path}?timeout=0.01", create=False)) as store:
-        AppendingLog(store, "default").append(drafts(21), at=1)
+        EventLog(store, "default").append(drafts(21), at=1)
         with closing(sqlite3.connect(sqlite_path, isolation_level=None)) as other:
             other.execute("BEGIN IMMEDIATE")
             store.close()

@@ -5,7 +5,6 @@ from contextlib import suppress
 
 import pytest
 
-from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import Store
 from ganger.store.errors import LeaseHeld, StaleEpoch
 from ganger.store.leases import (
@@ -18,12 +17,13 @@ from ganger.store.leases import (
     write_heartbeat,
 )
 from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.verify import verify_log
 from support.stores.drafts import draft
 from support.stores.leasing import current_lease
 
 
-def test_lease_excludes_other_holders_until_released(log: EventLog) -> None:
+def test_lease_excludes_other_holders_until_released(log: LogReader) -> None:
     store, stream = log.store, log.stream
     assert current_lease(store, stream) is None
     one = acquire(store, stream, "one")
@@ -41,7 +41,7 @@ def test_lease_excludes_other_holders_until_released(log: EventLog) -> None:
     assert current_lease(store, stream) == two
 
 
-def test_an_abandoned_lease_is_taken_over_once(log: EventLog) -> None:
+def test_an_abandoned_lease_is_taken_over_once(log: LogReader) -> None:
     store, stream = log.store, log.stream
     old = acquire(store, stream, "old")
     new = acquire(store, stream, "new", abandoned=old.epoch)
@@ -52,7 +52,7 @@ def test_an_abandoned_lease_is_taken_over_once(log: EventLog) -> None:
     log.append([draft()], at=1, epoch=new.epoch)
 
 
-def test_reacquiring_a_lease_invalidates_the_holders_earlier_epoch(log: EventLog) -> None:
+def test_reacquiring_a_lease_invalidates_the_holders_earlier_epoch(log: LogReader) -> None:
     before = acquire(log.store, log.stream, "one")
     after = acquire(log.store, log.stream, "one")
     with pytest.raises(StaleEpoch):
@@ -66,11 +66,11 @@ def _standings(store: Store) -> dict[str, LeaseStatus]:
 
 def test_stream_released_as_settled_becomes_unsettled_on_next_append(store: Store) -> None:
     for name in ("a", "b"):
-        AppendingLog(store, name).append([draft()], at=1)
+        EventLog(store, name).append([draft()], at=1)
     assert _standings(store) == {name: LeaseStatus(name, 1, 0, None, None) for name in ("a", "b")}
     release(store, {acquire(store, "a", "me"): 1, acquire(store, "b", "me"): UNSETTLED})
     assert _standings(store).keys() == {"b"}
-    AppendingLog(store, "a").append([draft()], at=2)
+    EventLog(store, "a").append([draft()], at=2)
     assert _standings(store).keys() == {"a", "b"}
 
 
@@ -79,7 +79,7 @@ def test_a_heartbeat_changes_each_time_and_ends_with_the_last_lease(store: Store
         return _standings(store)["a"].beat
 
     for name in ("a", "b"):
-        AppendingLog(store, name).append([draft()], at=1)
+        EventLog(store, name).append([draft()], at=1)
     leases = [acquire(store, name, "me") for name in ("a", "b")]
     beats = [newest()]
     for _ in range(3):
@@ -95,11 +95,11 @@ def test_a_heartbeat_changes_each_time_and_ends_with_the_last_lease(store: Store
 
 
 @pytest.mark.slow(one_in=2)
-def test_racing_lease_takeovers_never_commit_an_old_epoch_after_a_new_one(log: EventLog) -> None:
+def test_racing_lease_takeovers_never_commit_an_old_epoch_after_a_new_one(log: LogReader) -> None:
     """Both take every lease for abandoned, whenever they look: commits race takeovers."""
 
     def fight(holder: str) -> list[tuple[int, int]]:
-        own = AppendingLog(log.store, log.stream)
+        own = EventLog(log.store, log.stream)
         committed: list[tuple[int, int]] = []
         for _ in range(40):
             found = current_lease(log.store, log.stream)

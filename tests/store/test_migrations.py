@@ -15,11 +15,11 @@ from alembic.runtime.migration import MigrationContext
 from alembic.script import ScriptDirectory
 from sqlalchemy import create_engine, inspect
 
-from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import Store, open_store, upgrade_store
 from ganger.store.errors import StoreLocked
 from ganger.store.location import parse_location
-from ganger.store.log import ATTEMPT, NODE_EVENTS, PLACEMENT
+from ganger.store.log import EventLog
+from ganger.store.log_reader import ATTEMPT, NODE_EVENTS, PLACEMENT
 from ganger.store.releases import FIRST_SCHEMA, SCHEMA_RELEASES
 from ganger.store.schema_revision import REVISION
 from ganger.store.tables import VERSION_TABLE, metadata
@@ -80,7 +80,7 @@ def test_downgrade_to_base_and_upgrade_again_gives_a_working_store(
         assert set(inspect(engine).get_table_names()) == expected
     engine.dispose()
     store = open_store(location, create=False)
-    assert AppendingLog(store, "default").append([draft()], at=1).last == 1
+    assert EventLog(store, "default").append([draft()], at=1).last == 1
     store.close()
 
 
@@ -106,7 +106,7 @@ def test_opening_new_sqlite_file_waits_for_another_writers_lock(tmp_path: Path, 
             open_store(f"sqlite:///{path}?timeout=0", create=True)
         monkeypatch.setattr(time, "sleep", lambda _: other.rollback())
         with closing(open_store(path, create=True)) as store:
-            assert AppendingLog(store, "default").head().position == 0
+            assert EventLog(store, "default").head().position == 0
 
 
 def test_concurrent_processes_can_create_and_append_to_one_new_file(tmp_path: Path) -> None:
@@ -115,9 +115,9 @@ def test_concurrent_processes_can_create_and_append_to_one_new_file(tmp_path: Pa
     def open_and_append(number: int) -> int:
         code = (
             "import sys; from ganger.store.engine import open_store;"
-            "from ganger.store.appending_log import AppendingLog;"
+            "from ganger.store.log import EventLog;"
             "from ganger.domain.events.envelope import Draft;"
-            "log = AppendingLog(open_store(sys.argv[1], create=True), 'default');"
+            "log = EventLog(open_store(sys.argv[1], create=True), 'default');"
             "log.append([Draft(type='T', version=1, subjects=(), payload=b'{}', actor='t')], at=1)"
         )
         return subprocess.run([*python(), "-c", code, path], cwd=ROOT, check=False).returncode
@@ -125,7 +125,7 @@ def test_concurrent_processes_can_create_and_append_to_one_new_file(tmp_path: Pa
     with ThreadPoolExecutor(3) as pool:
         assert list(pool.map(open_and_append, range(3))) == [0] * 3
     store = open_store(path, create=False)
-    assert AppendingLog(store, "default").head().position == 3
+    assert EventLog(store, "default").head().position == 3
     store.close()
 
 

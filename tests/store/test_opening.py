@@ -15,9 +15,9 @@ from sqlalchemy import text
 
 from ganger.domain.errors import GangerError
 from ganger.store import errors
-from ganger.store.appending_log import AppendingLog
 from ganger.store.databases.sqlite.write_ahead_log import PAGE_SIZE
 from ganger.store.engine import Store, is_current_and_writable, open_store, schema_versions, upgrade_store
+from ganger.store.log import EventLog
 from ganger.store.schema_revision import REVISION
 from ganger.store.tables import metadata
 from ganger.store.verify import verify_log
@@ -140,7 +140,7 @@ def test_a_store_without_tables_is_upgraded(sqlite_path: Path) -> None:
         connection.execute("DELETE FROM ganger_schema")
     connection.close()
     store = open_store(str(sqlite_path), create=True)
-    AppendingLog(store, "default").append([draft()], at=1)
+    EventLog(store, "default").append([draft()], at=1)
     store.close()
 
 
@@ -235,13 +235,13 @@ def test_a_network_file_system_is_written_only_on_request(
     assert new.exists() == is_current_and_writable(str(sqlite_path)) == (not is_refused)
     open_store(sqlite_path, create=False, read_only=True).close()
     with closing(open_store(f"sqlite:///{new}?one_host=true", create=True)) as store:
-        assert AppendingLog(store, "default").append([draft()], at=1).last == 1
+        assert EventLog(store, "default").append([draft()], at=1).last == 1
 
 
 def test_only_the_owner_can_read_a_new_store_and_an_old_one_keeps_its_mode(tmp_path: Path) -> None:
     for mode in (0o600, 0o640):
         with closing(open_store(tmp_path / "g.db", create=True)) as store:
-            AppendingLog(store, "default").append([draft()], at=1)
+            EventLog(store, "default").append([draft()], at=1)
             modes = {each.name: each.stat().st_mode & 0o777 for each in tmp_path.iterdir()}
         assert modes == dict.fromkeys(("g.db", "g.db-wal", "g.db-shm"), mode)
         (tmp_path / "g.db").chmod(0o640)
@@ -249,7 +249,7 @@ def test_only_the_owner_can_read_a_new_store_and_an_old_one_keeps_its_mode(tmp_p
 
 def test_locked_sqlite_file_raises_store_locked_on_append_but_is_readable(sqlite_path: Path) -> None:
     store = open_store(f"sqlite:///{sqlite_path}?timeout=0.01", create=False)
-    log = AppendingLog(store, "default")
+    log = EventLog(store, "default")
     other = sqlite3.connect(sqlite_path, isolation_level=None)
     other.execute("BEGIN IMMEDIATE")
     with pytest.raises(errors.StoreLocked, match="locked by another process"):
@@ -262,7 +262,7 @@ def test_locked_sqlite_file_raises_store_locked_on_append_but_is_readable(sqlite
 
 
 def test_full_disk_raises_store_full_and_appends_nothing(sqlite_store: Store) -> None:
-    log = AppendingLog(sqlite_store, "default")
+    log = EventLog(sqlite_store, "default")
     log.append([draft()], at=1)
     with sqlite_store.read_transaction() as connection:
         pages = connection.exec_driver_sql("PRAGMA page_count").scalar()
@@ -277,9 +277,9 @@ def test_full_disk_raises_store_full_and_appends_nothing(sqlite_store: Store) ->
 
 def test_a_read_only_file_can_be_read(sqlite_path: Path) -> None:
     writer = open_store(str(sqlite_path), create=False)
-    AppendingLog(writer, "default").append([draft()], at=1)
+    EventLog(writer, "default").append([draft()], at=1)
     store = open_store(f"sqlite:///file:{sqlite_path}?mode=ro&uri=true", create=True)
-    log = AppendingLog(store, "default")
+    log = EventLog(store, "default")
     assert verify_log(log).position == 1
     with pytest.raises(errors.StoreReadOnly, match="is read-only"):
         log.append([draft()], at=1)
@@ -289,11 +289,11 @@ def test_a_read_only_file_can_be_read(sqlite_path: Path) -> None:
 
 def test_immutable_sqlite_file_is_read_without_creating_side_files(sqlite_path: Path) -> None:
     writer = open_store(str(sqlite_path), create=False)
-    AppendingLog(writer, "default").append([draft()], at=1)
+    EventLog(writer, "default").append([draft()], at=1)
     writer.close()
     store = open_store(f"sqlite:///file:{sqlite_path}?immutable=1&uri=true", create=False)
     try:
-        assert verify_log(AppendingLog(store, "default")).position == 1
+        assert verify_log(EventLog(store, "default")).position == 1
         assert [each.name for each in sqlite_path.parent.iterdir()] == [sqlite_path.name]
     finally:
         store.close()
@@ -308,7 +308,7 @@ def test_unopenable_file_error_suggests_copying_to_another_folder(tmp_path: Path
 def test_writing_to_a_store_in_a_read_only_folder_raises_ganger_error(sqlite_path: Path) -> None:
     def open_and_append() -> None:
         store = open_store(str(sqlite_path), create=True)
-        AppendingLog(store, "default").append([draft()], at=1)
+        EventLog(store, "default").append([draft()], at=1)
 
     sqlite_path.parent.chmod(0o555)
     try:
@@ -320,7 +320,7 @@ def test_writing_to_a_store_in_a_read_only_folder_raises_ganger_error(sqlite_pat
 
 def test_append_to_a_read_only_database_raises_store_read_only(postgres_url: str) -> None:
     store = open_store(f"{postgres_url}&options=-c%20default_transaction_read_only%3Don", create=False)
-    log = AppendingLog(store, "default")
+    log = EventLog(store, "default")
     assert log.head().position == 0
     with pytest.raises(errors.StoreReadOnly):
         log.append([draft()], at=1)

@@ -13,10 +13,10 @@ from sqlalchemy import Connection, make_url
 
 from ganger.store import errors
 from ganger.store.append import EventBatch
-from ganger.store.appending_log import AppendingLog
 from ganger.store.databases.postgres import POOL_SIZE
 from ganger.store.engine import Store, open_store
-from ganger.store.log import PAGE
+from ganger.store.log import EventLog
+from ganger.store.log_reader import PAGE
 from ganger.store.verify import verify_log
 from ganger.worker.batch import Batch
 from ganger.worker.clocks import VirtualClock
@@ -113,8 +113,8 @@ def pass_paused_writer(paused: Store, serving: Store) -> int:
         (pid,) = connection.exec_driver_sql("SELECT pg_backend_pid()").one()
         paused.backend.lock_stream(connection, "default")
         with _driver(connection).cursor().copy("COPY snapshots FROM STDIN"):
-            AppendingLog(serving, "default").append([draft()], at=1)
-    assert AppendingLog(serving, "default").head().position == 1
+            EventLog(serving, "default").append([draft()], at=1)
+    assert EventLog(serving, "default").head().position == 1
     return pid
 
 
@@ -146,8 +146,8 @@ def test_a_paused_writer_of_an_older_release_is_passed_by(postgres_store: Store,
         pytest.raises(psycopg.OperationalError),
         paused_copy(older),
     ):
-        AppendingLog(postgres_store, "default").append([draft()], at=1)
-    assert AppendingLog(postgres_store, "default").head().position == 1
+        EventLog(postgres_store, "default").append([draft()], at=1)
+    assert EventLog(postgres_store, "default").head().position == 1
 
 
 @pytest.mark.slow(one_in=5)
@@ -212,7 +212,7 @@ def _driver(connection: Connection) -> psycopg.Connection:
 
 def test_a_slow_reader_keeps_no_transaction_open(postgres_store: Store, admin: psycopg.Connection) -> None:
     """So that no time-out ends an export to a slow pipe."""
-    log = AppendingLog(postgres_store, "default")
+    log = EventLog(postgres_store, "default")
     log.append(drafts(2 * PAGE + 1), at=1)
     open_now = "datname = current_database() AND state LIKE 'idle in transaction%'"
     for event in log.read():
@@ -234,7 +234,7 @@ def test_append_knows_whether_it_is_stored_wherever_the_connection_is_cut(
     assert isinstance(host, str)
     outcomes = set()
     with CuttableProxy(host) as way:
-        log = AppendingLog(open_with(host=way.folder), "default")
+        log = EventLog(open_with(host=way.folder), "default")
         for pieces in count():
             for _ in range(2):  # so that there are connections, and none is cut while it is made
                 before = log.append(drafts(events), at=1).last
@@ -250,7 +250,7 @@ def test_append_knows_whether_it_is_stored_wherever_the_connection_is_cut(
                 break  # the whole conversation is shorter
         assert outcomes == {"rolled back", "committed", "not cut"}
         log.store.close()
-    assert verify_log(AppendingLog(open_with(), "default"), deep=True).position == appended.last
+    assert verify_log(EventLog(open_with(), "default"), deep=True).position == appended.last
 
 
 @pytest.mark.slow(one_in=2)
@@ -278,7 +278,7 @@ def test_commit_is_stored_exactly_once_wherever_the_connection_is_cut(
             assert cluster.position == cluster.log.head().position == before + events
         assert way.cuts >= 2
         cluster.log.store.close()
-    assert verify_log(AppendingLog(open_with(), "default"), deep=True).position == before + events
+    assert verify_log(EventLog(open_with(), "default"), deep=True).position == before + events
 
 
 @pytest.mark.parametrize("pieces", [0, 1])
@@ -289,7 +289,7 @@ def test_append_with_unknown_outcome_raises_connection_lost(
     host = make_url(postgres_url).query["host"]
     assert isinstance(host, str)
     with CuttableProxy(host) as way:
-        log = AppendingLog(open_with(host=way.folder), "default")
+        log = EventLog(open_with(host=way.folder), "default")
         for _ in range(2):
             log.append([draft()], at=1)
         with (
@@ -301,14 +301,14 @@ def test_append_with_unknown_outcome_raises_connection_lost(
             log.append([draft()], at=1)
         assert not isinstance(caught.value, errors.ConnectionLost)  # nothing was sent
         log.store.close()
-    assert AppendingLog(open_with(), "default").head().position == 2 + pieces
+    assert EventLog(open_with(), "default").head().position == 2 + pieces
 
 
 @pytest.mark.slow
 def test_next_call_reconnects_after_connections_were_terminated(
     postgres_store: Store, admin: psycopg.Connection
 ) -> None:
-    log = AppendingLog(postgres_store, "default")
+    log = EventLog(postgres_store, "default")
     for position in range(1, 6):
         assert log.append([draft()], at=1).last == position
         if position % 2:
@@ -323,7 +323,7 @@ def test_next_call_reconnects_after_connections_were_terminated(
 def test_store_is_unavailable_only_while_database_refuses_connections(
     postgres_store: Store, postgres: Postgres, admin: psycopg.Connection
 ) -> None:
-    log = AppendingLog(postgres_store, "default")
+    log = EventLog(postgres_store, "default")
     log.append([draft()], at=1)
     with psycopg.connect(postgres.uri, autocommit=True) as outside:
         outside.execute(f"ALTER DATABASE {admin.info.dbname} ALLOW_CONNECTIONS false")
@@ -338,7 +338,7 @@ def test_store_is_unavailable_only_while_database_refuses_connections(
 def test_append_to_a_locked_stream_raises_store_locked_until_unlocked(
     open_with: Callable[..., Store],
 ) -> None:
-    log = AppendingLog(open_with(lock_timeout="50"), "default")
+    log = EventLog(open_with(lock_timeout="50"), "default")
     other = open_with()
     with other.write_transaction() as connection:
         other.backend.lock_stream(connection, "default")
@@ -398,9 +398,9 @@ def test_connection_count_stays_within_pool_size_with_many_streams(
     postgres_store: Store, admin: psycopg.Connection
 ) -> None:
     """However many streams are in use at a time."""
-    logs = [AppendingLog(postgres_store, f"stream-{number}") for number in range(40)]
+    logs = [EventLog(postgres_store, f"stream-{number}") for number in range(40)]
 
-    def use(log: AppendingLog) -> None:
+    def use(log: EventLog) -> None:
         for _ in range(5):
             log.append([draft()], at=1)
             assert len(list(log.read())) == log.head().position
@@ -428,8 +428,8 @@ def test_exhausted_connection_pool_times_out_with_store_unavailable(
         for _ in range(POOL_SIZE):
             held.enter_context(store.read_transaction())
         with pytest.raises(errors.StoreUnavailable, match=r"every connection .* is in use: try again"):
-            AppendingLog(store, "default").head()
-    assert AppendingLog(store, "default").head().position == 0
+            EventLog(store, "default").head()
+    assert EventLog(store, "default").head().position == 0
 
 
 # Settings

@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from ganger.domain.events.envelope import canonical_json, decode_line
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from support.stores.drafts import draft
 
 PAGE_BYTES = 100_000
@@ -27,7 +27,7 @@ def _small_pages(monkeypatch):
         monkeypatch.setattr(f"ganger.store.{module}.PAGE_BYTES", PAGE_BYTES)
 
 
-def _append(log: EventLog, sizes, actor):
+def _append(log: LogReader, sizes, actor):
     drafts = [
         msgspec.structs.replace(draft(), payload=canonical_json({"text": "x" * size}), actor=actor)
         for size in sizes

@@ -13,13 +13,13 @@ from hypothesis import strategies as st
 from ganger.domain.errors import GangerError
 from ganger.domain.events.envelope import Draft, decode_line
 from ganger.store.append import EventBatch
-from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import Store, open_store
 from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.verify import verify_log
 from support.stores.drafts import SUBJECTS, TYPES, any_drafts, draft, drafts
 
-NewLog = Callable[[], EventLog]
+NewLog = Callable[[], LogReader]
 
 
 def split_at(items: Sequence[Draft], at: set[int]) -> list[Sequence[Draft]]:
@@ -49,12 +49,12 @@ def test_log_has_same_events_however_appends_are_batched(
         assert verify_log(log, deep=True) == log.head()
 
 
-def lines(log: EventLog) -> list[tuple[int, bytes]]:
+def lines(log: LogReader) -> list[tuple[int, bytes]]:
     """Positions and lines."""
     return [(event.position, event.line) for event in log.read()]
 
 
-def unbatched_envelopes(log: EventLog) -> list[object]:
+def unbatched_envelopes(log: LogReader) -> list[object]:
     """Return the envelopes with `batch` and `index` set to 0."""
     return [msgspec.structs.replace(decode_line(line), batch=0, index=0) for _, line in lines(log)]
 
@@ -108,7 +108,7 @@ def closed_store(sqlite_template: Path, tmp_path_factory: pytest.TempPathFactory
     """The file of a store with a hundred events, all of it in the file itself."""
     path = Path(shutil.copy(sqlite_template, tmp_path_factory.mktemp("closed") / "ganger.db"))
     store = open_store(str(path), create=False)
-    log = AppendingLog(store, "default")
+    log = EventLog(store, "default")
     for number in range(10):
         log.append([*drafts(9, f"{number}-"), draft("a", kind="GroupAttempted")], at=number)
     store.close()
@@ -133,7 +133,7 @@ def test_flipped_bit_in_sqlite_file_is_detected_or_harmless(closed_store: Path, 
         undamaged.close()
         return
     try:
-        verify_log(AppendingLog(store, "default"), deep=True)
+        verify_log(EventLog(store, "default"), deep=True)
         assert read_everything(store) == read_everything(undamaged)
     except GangerError:
         pass
@@ -143,7 +143,7 @@ def test_flipped_bit_in_sqlite_file_is_detected_or_harmless(closed_store: Path, 
 
 
 def read_everything(store: Store) -> list[object]:
-    log = AppendingLog(store, "default")
+    log = EventLog(store, "default")
     return [log.head(), list(log.read()), list(log.history("Pod/default/a")), log.get(50), log.position_at(5)]
 
 

@@ -13,13 +13,13 @@ from sqlalchemy import Table, delete, event, func, select, update
 from ganger.domain.errors import CorruptLog, Expired
 from ganger.domain.events.envelope import decode_line
 from ganger.store import tables
-from ganger.store.appending_log import AppendingLog
 from ganger.store.beginnings import LogStart, StateLine
 from ganger.store.chain import LogHead, StoredEvent
 from ganger.store.engine import Store, open_store
 from ganger.store.errors import StoreLocked
 from ganger.store.files.backup import restore_backup, write_backup
-from ganger.store.log import PAGE, EventLog
+from ganger.store.log import EventLog
+from ganger.store.log_reader import PAGE, LogReader
 from ganger.store.retention import pruning
 from ganger.store.retention.pruning import delete_pruned_rows, move_log_start
 from ganger.store.rows import Sample
@@ -29,24 +29,24 @@ from ganger.store.verify import verify_log
 from support.stores.drafts import SUBJECTS, any_draft, draft, drafts
 from support.stores.migrating import down_and_up
 
-NewLog = Callable[[], EventLog]
+NewLog = Callable[[], LogReader]
 
 
-def start_at(log: EventLog, position: int) -> LogStart:
+def start_at(log: LogReader, position: int) -> LogStart:
     event = log.get(position)
     head = LogHead(position, event.hash, event.at)
     return LogStart(head, StateLine(at=head.at, format=1, position=position, state=b"state").canonical_line)
 
 
-def prune(log: EventLog, position: int, carried: Sequence[int] = (), *, swept: bool = True) -> None:
+def prune(log: LogReader, position: int, carried: Sequence[int] = (), *, swept: bool = True) -> None:
     """Prune as another process does: `log` is not notified."""
-    other = AppendingLog(log.store, log.stream)
+    other = EventLog(log.store, log.stream)
     move_log_start(other, start_at(other, position), carried, expected=other.position_before_start())
     if swept:
         delete_pruned_rows(other)
 
 
-def rows_in(log: EventLog, table: Table) -> int:
+def rows_in(log: LogReader, table: Table) -> int:
     own = select(tables.streams.c.id).where(tables.streams.c.name == log.stream).scalar_subquery()
     with log.store.read_transaction() as connection:
         return connection.execute(select(func.count()).where(table.c.stream_id == own)).scalar_one()
@@ -78,7 +78,7 @@ def test_appends_and_prunes_leave_exactly_the_carried_and_newer_events(
     assert rows_in(log, tables.objects) == sum(map(bool, about.values()))
 
 
-def test_event_about_a_pruned_object_appears_in_its_history(log: EventLog) -> None:
+def test_event_about_a_pruned_object_appears_in_its_history(log: LogReader) -> None:
     log.append([draft("a"), draft("b")], at=1)
     prune(log, 1)
     log.append([draft("a")], at=2)
@@ -96,7 +96,7 @@ def test_prune_interrupted_at_any_commit_leaves_a_valid_log(store: Store) -> Non
     left = -1
     event.listen(store.backend.writer, "commit", commit)
     for commits in range(100):
-        log = AppendingLog(store, f"dies-{commits}")
+        log = EventLog(store, f"dies-{commits}")
         log.append(drafts(3), at=1, idempotency_key="key")
         head = log.append(drafts(2), at=2).head_hash
         start, left = start_at(log, 3), commits
@@ -115,7 +115,7 @@ def test_prune_interrupted_at_any_commit_leaves_a_valid_log(store: Store) -> Non
 
 @pytest.mark.slow
 def test_daily_pruning_stops_growth_of_tables_and_sqlite_file(sqlite_store: Store) -> None:
-    log = AppendingLog(sqlite_store, "default")
+    log = EventLog(sqlite_store, "default")
     rows, pages = [], []
     for day in range(10, 22):
         first, last, head_hash, _ = log.append(drafts(500, f"{day}-"), at=day, idempotency_key=str(day))
@@ -129,7 +129,7 @@ def test_daily_pruning_stops_growth_of_tables_and_sqlite_file(sqlite_store: Stor
     assert pages[-1] <= pages[3] + 2
 
 
-def test_sweep_thins_out_old_snapshots(log: EventLog, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_sweep_thins_out_old_snapshots(log: LogReader, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pruning, "RECENT_EVENTS", 3)
     monkeypatch.setattr(pruning, "OLD_SPACING", 5)
     log.append(drafts(16), at=1)
@@ -143,7 +143,7 @@ def test_sweep_thins_out_old_snapshots(log: EventLog, monkeypatch: pytest.Monkey
 
 
 @pytest.mark.slow(one_in=2)
-def test_reader_overtaken_by_prune_raises_expired_with_new_start(log: EventLog) -> None:
+def test_reader_overtaken_by_prune_raises_expired_with_new_start(log: LogReader) -> None:
     log.append(drafts(PAGE + 3), at=1)
     reader = log.read()
     next(reader)
@@ -152,7 +152,7 @@ def test_reader_overtaken_by_prune_raises_expired_with_new_start(log: EventLog) 
         list(reader)
 
 
-def test_slower_of_two_concurrent_prunes_fails_and_changes_nothing(log: EventLog) -> None:
+def test_slower_of_two_concurrent_prunes_fails_and_changes_nothing(log: LogReader) -> None:
     log.append(drafts(4), at=1)
     slower = start_at(log, 3)
     prune(log, 2, swept=False)
@@ -166,7 +166,7 @@ def test_slower_of_two_concurrent_prunes_fails_and_changes_nothing(log: EventLog
 def test_damaged_event_retained_by_prune_fails_verify_and_backup(
     store: Store, change: dict[str, object] | None
 ) -> None:
-    log = AppendingLog(store, "default")
+    log = EventLog(store, "default")
     log.append(drafts(6), at=1)
     prune(log, 5, [1, 2, 4])
     damage = delete(tables.events) if change is None else update(tables.events).values(change)
@@ -180,7 +180,7 @@ def test_damaged_event_retained_by_prune_fails_verify_and_backup(
 
 
 def test_backup_stays_complete_when_log_is_pruned_meanwhile(store: Store, tmp_path: Path) -> None:
-    log = AppendingLog(store, "default")
+    log = EventLog(store, "default")
     log.append(drafts(5), at=1, idempotency_key="key")
     prune(log, 2, [1])
     head = log.head()
@@ -193,12 +193,12 @@ def test_backup_stays_complete_when_log_is_pruned_meanwhile(store: Store, tmp_pa
     write_backup(store, file := Overtaken())
     with closing(open_store(str(tmp_path / "new.db"), create=True)) as new:
         restore_backup(new, io.BytesIO(file.getvalue()))
-        assert verify_log(AppendingLog(new, "default"), deep=True) == head
+        assert verify_log(EventLog(new, "default"), deep=True) == head
 
 
 @pytest.mark.parametrize("swept", [True, False])
 def test_pruned_log_survives_schema_downgrade_and_upgrade(store: Store, swept: bool) -> None:
-    log = AppendingLog(store, "default")
+    log = EventLog(store, "default")
     log.append([*drafts(4), *drafts(1)], at=1)
     prune(log, 4, [1, 3], swept=swept)
     before = log.read_start_with_events(), log.head()
@@ -207,7 +207,7 @@ def test_pruned_log_survives_schema_downgrade_and_upgrade(store: Store, swept: b
 
 
 def test_ids_of_a_commit_that_a_prune_overtakes_are_not_cached(
-    log: AppendingLog, monkeypatch: pytest.MonkeyPatch
+    log: EventLog, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Between a commit and its return, another thread can prune and append."""
     lock_stream = log._lock_stream

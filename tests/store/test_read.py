@@ -10,17 +10,17 @@ from sqlalchemy import event as sa_event
 from ganger.domain.errors import CorruptLog, Expired
 from ganger.domain.events.hash_chain import GENESIS
 from ganger.store import tables
-from ganger.store.appending_log import AppendingLog
 from ganger.store.catalog import stream_names
 from ganger.store.chain import EMPTY_HEAD
 from ganger.store.engine import Store
 from ganger.store.errors import DamagedEvent
-from ganger.store.log import ATTEMPT, HISTORY_PAGE, PAGE, PLACEMENT, EventLog
+from ganger.store.log import EventLog
+from ganger.store.log_reader import ATTEMPT, HISTORY_PAGE, PAGE, PLACEMENT, LogReader
 from ganger.store.skipped_damage import skipping_damage
 from support.stores.drafts import draft, drafts
 from tests.store.test_pruning import prune
 
-NewLog = Callable[[], EventLog]
+NewLog = Callable[[], LogReader]
 
 
 @pytest.mark.parametrize(
@@ -38,13 +38,13 @@ NewLog = Callable[[], EventLog]
     ],
 )
 def test_read_returns_the_events_between_after_and_until(
-    log: EventLog, after: int, until: int | None, expected: list[int]
+    log: LogReader, after: int, until: int | None, expected: list[int]
 ) -> None:
     log.append(drafts(5), at=1)
     assert [event.position for event in log.read(after, until)] == expected
 
 
-def test_missing_stream_reads_as_empty(log: EventLog) -> None:
+def test_missing_stream_reads_as_empty(log: LogReader) -> None:
     assert log.head() == EMPTY_HEAD == (0, GENESIS, 0)
     assert (
         list(log.read()) == list(log.history("Pod/default/a")) == list(log.events_of_type("PodAdded")) == []
@@ -53,7 +53,7 @@ def test_missing_stream_reads_as_empty(log: EventLog) -> None:
     assert log.position_at(10**18) == 0
 
 
-def test_paged_read_excludes_events_appended_meanwhile(log: EventLog) -> None:
+def test_paged_read_excludes_events_appended_meanwhile(log: LogReader) -> None:
     log.append(drafts(2 * PAGE + 5), at=1)
     reader = log.read()
     positions = [next(reader).position]
@@ -71,7 +71,7 @@ def test_paged_read_excludes_events_appended_meanwhile(log: EventLog) -> None:
         pytest.param(PAGE + 3, id="on the second page"),
     ],
 )
-def test_read_raises_corrupt_log_at_a_missing_event(log: EventLog, gone: int) -> None:
+def test_read_raises_corrupt_log_at_a_missing_event(log: LogReader, gone: int) -> None:
     log.append(drafts(PAGE + 5 if gone > 5 else 5), at=1)
     stream_id = _stream_id(log)
     with log.store.write_transaction() as connection:
@@ -87,7 +87,7 @@ def test_read_raises_corrupt_log_at_a_missing_event(log: EventLog, gone: int) ->
     assert read == list(range(1, gone))
 
 
-def test_read_positions_returns_existing_events_in_log_order(log: EventLog) -> None:
+def test_read_positions_returns_existing_events_in_log_order(log: LogReader) -> None:
     log.append(drafts(5), at=1)
     assert [event.position for event in log.events_at_positions([5, 2, 9, 2])] == [2, 5]
     assert log.events_at_positions([]) == []
@@ -110,7 +110,7 @@ def test_read_positions_returns_existing_events_in_log_order(log: EventLog) -> N
 )
 @pytest.mark.parametrize("by", ["subject", "type"])
 def test_history_and_of_type_apply_range_limit_and_order(
-    log: EventLog, by: str, options: dict[str, int], expected: list[int]
+    log: LogReader, by: str, options: dict[str, int], expected: list[int]
 ) -> None:
     for number in range(1, 11):
         log.append([draft("odd", kind="Odd") if number % 2 else draft("even", kind="Even")], at=number)
@@ -120,7 +120,7 @@ def test_history_and_of_type_apply_range_limit_and_order(
     assert [event.position for event in found] == expected
 
 
-def test_reads_accept_positions_beyond_64_bits(log: EventLog) -> None:
+def test_reads_accept_positions_beyond_64_bits(log: LogReader) -> None:
     log.append([draft("a")], at=1)
     far = 2**70
     assert log.get(far) is None
@@ -130,7 +130,7 @@ def test_reads_accept_positions_beyond_64_bits(log: EventLog) -> None:
     assert [event.position for event in log.history("Pod/default/a", until=far)] == [1]
 
 
-def test_history_longer_than_a_page_is_complete_and_ordered(log: EventLog) -> None:
+def test_history_longer_than_a_page_is_complete_and_ordered(log: LogReader) -> None:
     count = 2 * HISTORY_PAGE + 3
     log.append([draft("a") for _ in range(count)], at=1)
     everything = list(range(1, count + 1))
@@ -141,19 +141,19 @@ def test_history_longer_than_a_page_is_complete_and_ordered(log: EventLog) -> No
     ]
 
 
-def test_an_event_is_in_the_history_of_all_its_subjects(log: EventLog) -> None:
+def test_an_event_is_in_the_history_of_all_its_subjects(log: LogReader) -> None:
     log.append([draft(subjects=["Pod/default/a", "Node/n1"]), draft("a"), draft(subjects=[])], at=1)
     assert [e.position for e in log.history("Node/n1")] == [1]
     assert [e.position for e in log.history("Pod/default/a")] == [1, 2]
     assert list(log.history("Pod/default/b")) == []
 
 
-def test_many_histories_are_read_in_few_queries(log: EventLog, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_many_histories_are_read_in_few_queries(log: LogReader, monkeypatch: pytest.MonkeyPatch) -> None:
     names = [f"Pod/default/p{number}" for number in range(50)]
     log.append([draft(subjects=["Node/n1", name]) for name in names * 3], at=1)
     asked = ["Pod/default/none", "Node/n1", *names[1:]]
     expected = {name: list(log.history(name, until=120)) for name in asked}
-    monkeypatch.setattr("ganger.store.log.PAGE", 40)
+    monkeypatch.setattr("ganger.store.log_reader.PAGE", 40)
     reading = Mock(wraps=log.store.read_transaction)
     monkeypatch.setattr(log.store, "read_transaction", reading)
 
@@ -178,9 +178,9 @@ def test_many_histories_are_read_in_few_queries(log: EventLog, monkeypatch: pyte
     ],
 )
 def test_log_queries_use_an_index_without_scan_or_sort(
-    sqlite_store: Store, look: Callable[[EventLog], object], index: str, warm: bool
+    sqlite_store: Store, look: Callable[[LogReader], object], index: str, warm: bool
 ) -> None:
-    log = AppendingLog(sqlite_store, "default")
+    log = EventLog(sqlite_store, "default")
     log.append(
         [*drafts(20), draft("p7", kind=ATTEMPT), draft(kind=PLACEMENT), draft(kind="NodeUpdated")], at=1
     )
@@ -212,7 +212,7 @@ def test_log_queries_use_an_index_without_scan_or_sort(
     ("at", "expected"),
     [(0, 0), (4, 0), (5, 2), (6, 2), (7, 3), (8, 3), (9, 6), (10**18, 6)],
 )
-def test_position_at_returns_last_event_at_or_before_the_time(log: EventLog, at: int, expected: int) -> None:
+def test_position_at_returns_last_event_at_or_before_the_time(log: LogReader, at: int, expected: int) -> None:
     for time, count in ((5, 2), (7, 1), (9, 3)):
         log.append(drafts(count), at=time)
     assert log.position_at(at) == expected
@@ -221,34 +221,34 @@ def test_position_at_returns_last_event_at_or_before_the_time(log: EventLog, at:
 def test_stream_names_lists_only_nonempty_streams_sorted(store: Store) -> None:
     assert stream_names(store) == []
     for name in ("b", "é", "B", "a"):
-        AppendingLog(store, name).append([draft()], at=1)
-    AppendingLog(store, "empty").append([], at=1)
+        EventLog(store, name).append([draft()], at=1)
+    EventLog(store, "empty").append([], at=1)
     assert stream_names(store) == ["B", "a", "b", "é"]
 
 
-def _stream_id(log: EventLog) -> int:
+def _stream_id(log: LogReader) -> int:
     with log.store.read_transaction() as connection:
         query = tables.streams.select().where(tables.streams.c.name == log.stream)
         return int(connection.execute(query).one().id)
 
 
-def test_line_sizes_are_those_of_the_stored_lines(log: EventLog) -> None:
+def test_line_sizes_are_those_of_the_stored_lines(log: LogReader) -> None:
     log.append([draft("a"), draft("a-longer-name")], at=1)
     assert log.line_sizes([2, 1, 9]) == {event.position: len(event.line) for event in log.read()}
 
 
-def test_hash_at_gives_the_chain_from_its_genesis_to_its_head(log: EventLog) -> None:
+def test_hash_at_gives_the_chain_from_its_genesis_to_its_head(log: LogReader) -> None:
     log.append(drafts(2), at=1)
     first, second = log.read()
     assert [log.hash_at(position) for position in range(4)] == [GENESIS, first.hash, second.hash, None]
 
 
-def test_search_for_keys_finds_each_key_once_beyond_its_first_page(log: EventLog) -> None:
+def test_search_for_keys_finds_each_key_once_beyond_its_first_page(log: LogReader) -> None:
     log.append([*drafts(5), draft("other")], at=1)
     assert sorted(log.search_object_keys("Pod", "p", page=2)) == [f"default/p{n}" for n in range(5)]
 
 
-def test_only_searches_leave_out_a_damaged_event_and_only_if_they_are_told_to(log: EventLog) -> None:
+def test_only_searches_leave_out_a_damaged_event_and_only_if_they_are_told_to(log: LogReader) -> None:
     log.append([draft()] * 3, at=1)
     second = (tables.events.c.stream_id == _stream_id(log)) & (tables.events.c.position == 2)
     with log.store.write_transaction() as connection:
@@ -269,7 +269,7 @@ def test_only_searches_leave_out_a_damaged_event_and_only_if_they_are_told_to(lo
 
 
 def test_pruned_log_is_read_from_its_start_and_not_before_although_the_rows_are_still_there(
-    log: EventLog,
+    log: LogReader,
 ) -> None:
     log.append(drafts(5), at=1)
     prune(log, 3, swept=False)

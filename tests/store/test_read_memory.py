@@ -8,10 +8,10 @@ import pytest
 from sqlalchemy import event, update
 
 from ganger.store import read_memory, tables
-from ganger.store.appending_log import AppendingLog
 from ganger.store.beginnings import LogStart, StateLine
 from ganger.store.chain import LogHead
 from ganger.store.errors import DamagedEvent
+from ganger.store.log import EventLog
 from ganger.store.read_memory import forget_reads, remembering_reads
 from ganger.store.retention.pruning import delete_pruned_rows, move_log_start
 from support.stores.drafts import SUBJECTS, draft
@@ -61,7 +61,7 @@ def test_answers_are_those_of_the_store(log, start, max_bytes, monkeypatch):
 
 
 def test_what_was_read_ahead_needs_no_query(sqlite_store):
-    log, statements = fill(AppendingLog(sqlite_store, "c")), []
+    log, statements = fill(EventLog(sqlite_store, "c")), []
     with remembering_reads(log) as memory:
         memory.read_ahead(SUBJECTS, SIZE)
         assert log.position_before_start() == 0

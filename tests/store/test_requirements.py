@@ -11,10 +11,10 @@ from ganger.interpreting.workloads.needed_kinds import DECLARED
 from ganger.interpreting.workloads.undeclared_kinds import is_job_kind
 from ganger.schedule.leading import LeaderCandidate
 from ganger.store.append import EventBatch
-from ganger.store.appending_log import AppendingLog
 from ganger.store.databases.postgres import MIN_COPY_EVENTS
 from ganger.store.engine import store_version
 from ganger.store.errors import StoreUpgraded
+from ganger.store.log import EventLog
 from ganger.store.releases import (
     BASELINE,
     BEGINNING_RELEASES,
@@ -53,7 +53,7 @@ def test_each_new_recorded_kind_that_is_no_job_states_its_release():
 
 
 def test_the_first_admission_policy_closes_a_store_to_the_release_that_takes_it_for_a_job(store, location):
-    log = AppendingLog(store, "default")
+    log = EventLog(store, "default")
     log.append([draft(subjects=["ValidatingWebhookConfiguration/a"])], at=1)
     assert max(store_version(location).requirements).release == Release(0, 6, 0)
 
@@ -75,7 +75,7 @@ def test_only_a_committed_event_adds_its_requirement(store, location, monkeypatc
 
     monkeypatch.setitem(EVENT_RELEASES, ("Novelty", 1), THIS_RELEASE)
     before = store_version(location).requirements
-    log = AppendingLog(store, "default")
+    log = EventLog(store, "default")
     batch = [draft(kind="Novelty")] * (MIN_COPY_EVENTS if how == "many events" else 2)
     with pytest.raises(InterruptedError), log.transaction(alongside=cancel) as pending:
         pending.append(EventBatch(drafts=batch, at=1))
@@ -94,7 +94,7 @@ def test_only_a_committed_event_adds_its_requirement(store, location, monkeypatc
 
 @pytest.mark.parametrize("count", [1, MIN_COPY_EVENTS])
 def test_an_append_notices_a_requirement_that_is_committed_during_its_transaction(postgres_store, count):
-    log = AppendingLog(postgres_store, "default")
+    log = EventLog(postgres_store, "default")
 
     def append():
         with log.transaction() as pending:

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 from sqlalchemy import select, update
 
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.rows import Sample
 from ganger.store.samples import TimelineSampleCache
 from ganger.store.tables import samples, streams
@@ -15,7 +15,7 @@ KEPT = [Sample(2, 5, 19, b"two"), Sample(4, 25, 29, b"four"), Sample(7, 40, 90, 
 
 
 @pytest.fixture
-def kept(log: EventLog) -> TimelineSampleCache:
+def kept(log: LogReader) -> TimelineSampleCache:
     """The samples of a log with ten events."""
     log.append(drafts(10), at=1)
     found = TimelineSampleCache(log.store, log.stream, format=1)
@@ -57,7 +57,7 @@ def test_save_replaces_sample_at_same_position_and_skips_unknown_ones(kept: Time
     ],
 )
 def test_load_skips_damaged_or_mismatched_sample(
-    kept: TimelineSampleCache, log: EventLog, values: dict[str, Any]
+    kept: TimelineSampleCache, log: LogReader, values: dict[str, Any]
 ) -> None:
     with log.store.write_transaction() as connection:
         stream_id = select(streams.c.id).where(streams.c.name == log.stream).scalar_subquery()
@@ -67,7 +67,7 @@ def test_load_skips_damaged_or_mismatched_sample(
     assert kept.load(1, 100, every=1) == [KEPT[0], KEPT[2]]
 
 
-def test_empty_stream_stores_no_samples(log: EventLog) -> None:
+def test_empty_stream_stores_no_samples(log: LogReader) -> None:
     found = TimelineSampleCache(log.store, log.stream, format=1)
     found.save([])
     found.save(KEPT)

@@ -4,8 +4,8 @@ import pytest
 from sqlalchemy import bindparam, event, func, select
 from sqlalchemy.exc import ResourceClosedError
 
-from ganger.store.appending_log import AppendingLog
 from ganger.store.databases.queries import fetch_rows
+from ganger.store.log import EventLog
 from ganger.store.tables import events
 from support.stores.drafts import draft, drafts
 
@@ -20,7 +20,7 @@ COUNT = select(func.count()).select_from(events)
 
 
 def test_rows_are_those_of_sqlalchemy(store):
-    AppendingLog(store, "c").append([*drafts(5), draft(kind="PodBound")], at=1)
+    EventLog(store, "c").append([*drafts(5), draft(kind="PodBound")], at=1)
     with store.read_transaction() as connection:
         for kind in ("PodAdded", "PodBound", "it's ?"):
             for positions in ([], [2], [6], [6, 3], [1, 2, 3, 4, 5, 6]):
@@ -29,7 +29,7 @@ def test_rows_are_those_of_sqlalchemy(store):
 
 
 def test_each_transaction_sees_one_state_and_the_next_sees_the_newest(store):
-    log = AppendingLog(store, "c")
+    log = EventLog(store, "c")
     for size in range(3):
         with store.read_transaction() as connection:
             assert fetch_rows(connection, COUNT) == [(size,)]
@@ -45,7 +45,7 @@ def test_a_failed_read_leaves_no_transaction_open(sqlite_store, through_sqlalche
             assert connection.execute(COUNT).all() if through_sqlalchemy else fetch_rows(connection, COUNT)
             raise KeyboardInterrupt
 
-    log = AppendingLog(sqlite_store, "c")
+    log = EventLog(sqlite_store, "c")
     log.append([draft()], at=1)
     with pytest.raises(KeyboardInterrupt):
         fail()
@@ -54,7 +54,7 @@ def test_a_failed_read_leaves_no_transaction_open(sqlite_store, through_sqlalche
 
 
 def test_further_reads_take_no_connection_from_the_pool(sqlite_store):
-    log, checkouts = AppendingLog(sqlite_store, "c"), []
+    log, checkouts = EventLog(sqlite_store, "c"), []
     log.append([draft()], at=1)
     log.head()
     event.listen(sqlite_store.engine, "checkout", lambda *_: checkouts.append(1))

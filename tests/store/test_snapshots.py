@@ -7,19 +7,19 @@ import pytest
 from sqlalchemy import select, update
 
 from ganger.domain.events.hash_chain import GENESIS
-from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import open_store
 from ganger.store.errors import StoreError
 from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.snapshots import Snapshot, Snapshots
 from ganger.store.tables import events, snapshots, streams
 from support.stores.drafts import drafts
 from tests.store.test_pruning import prune
 
-NewLog = Callable[[], EventLog]
+NewLog = Callable[[], LogReader]
 
 
-def save(kept: Snapshots, log: EventLog, *positions: int) -> None:
+def save(kept: Snapshots, log: LogReader, *positions: int) -> None:
     """Save snapshots whose bodies contain their positions."""
     for position in positions:
         event = log.get(position)
@@ -27,7 +27,7 @@ def save(kept: Snapshots, log: EventLog, *positions: int) -> None:
         kept.save(position, event.hash, b"state at %d" % position)
 
 
-def damage(log: EventLog, position: int, /, **values: Any) -> None:
+def damage(log: LogReader, position: int, /, **values: Any) -> None:
     """Overwrite columns of a snapshot."""
     with log.store.write_transaction() as connection:
         stream_id = select(streams.c.id).where(streams.c.name == log.stream).scalar_subquery()
@@ -36,7 +36,7 @@ def damage(log: EventLog, position: int, /, **values: Any) -> None:
 
 
 @pytest.fixture
-def kept(log: EventLog) -> Snapshots:
+def kept(log: LogReader) -> Snapshots:
     """The snapshots of `log`, which has ten events."""
     log.append(drafts(10), at=1)
     return Snapshots(log.store, log.stream, format=1)
@@ -47,7 +47,7 @@ def kept(log: EventLog) -> Snapshots:
     ("at_or_before", "expected"), [(None, 9), (100, 9), (9, 9), (8, 5), (5, 5), (4, 2), (1, None)]
 )
 def test_load_returns_newest_snapshot_at_or_before_position(
-    kept: Snapshots, log: EventLog, at_or_before: int | None, expected: int | None
+    kept: Snapshots, log: LogReader, at_or_before: int | None, expected: int | None
 ) -> None:
     save(kept, log, 5, 2, 9)
     loaded = kept.load(at_or_before)
@@ -80,7 +80,7 @@ def test_empty_stream_has_no_snapshot_and_rejects_save(new_log: NewLog) -> None:
     ],
 )
 def test_bad_snapshot_is_skipped_reported_and_deleted(
-    kept: Snapshots, log: EventLog, values: dict[str, Any], reason: str
+    kept: Snapshots, log: LogReader, values: dict[str, Any], reason: str
 ) -> None:
     save(kept, log, 3, 7)
     damage(log, 7, **values)
@@ -95,7 +95,7 @@ def test_bad_snapshot_is_skipped_reported_and_deleted(
     assert kept.load().snapshot == Snapshot(7, log.events_at_positions([7])[0].hash, b"state at 7")
 
 
-def test_load_returns_no_snapshot_when_all_are_damaged(kept: Snapshots, log: EventLog) -> None:
+def test_load_returns_no_snapshot_when_all_are_damaged(kept: Snapshots, log: LogReader) -> None:
     save(kept, log, 3, 7)
     for position in (3, 7):
         damage(log, position, body=b"?")
@@ -104,7 +104,7 @@ def test_load_returns_no_snapshot_when_all_are_damaged(kept: Snapshots, log: Eve
     assert len(loaded.notes) == 2
 
 
-def test_snapshot_is_ignored_when_its_event_hash_changed(kept: Snapshots, log: EventLog) -> None:
+def test_snapshot_is_ignored_when_its_event_hash_changed(kept: Snapshots, log: LogReader) -> None:
     save(kept, log, 7)
     with log.store.write_transaction() as connection:
         stream_id = select(streams.c.id).where(streams.c.name == log.stream).scalar_subquery()
@@ -113,7 +113,7 @@ def test_snapshot_is_ignored_when_its_event_hash_changed(kept: Snapshots, log: E
     assert kept.load().snapshot is None
 
 
-def test_save_replaces_snapshot_at_same_position(kept: Snapshots, log: EventLog) -> None:
+def test_save_replaces_snapshot_at_same_position(kept: Snapshots, log: LogReader) -> None:
     save(kept, log, 7)
     kept.save(7, log.events_at_positions([7])[0].hash, b"better")
     loaded = kept.load()
@@ -122,7 +122,7 @@ def test_save_replaces_snapshot_at_same_position(kept: Snapshots, log: EventLog)
 
 
 def test_damaged_snapshot_in_read_only_store_is_skipped_but_not_deleted(sqlite_store: Any) -> None:
-    log = AppendingLog(sqlite_store, "default")
+    log = EventLog(sqlite_store, "default")
     log.append(drafts(10), at=1)
     save(Snapshots(sqlite_store, "default", format=1), log, 3, 7)
     damage(log, 7, body=b"torn")
@@ -135,7 +135,7 @@ def test_damaged_snapshot_in_read_only_store_is_skipped_but_not_deleted(sqlite_s
     assert loaded.notes[1].startswith("ignored snapshots were not deleted: ")
 
 
-def test_snapshots_of_another_format_are_dropped_with_one_note(kept: Snapshots, log: EventLog) -> None:
+def test_snapshots_of_another_format_are_dropped_with_one_note(kept: Snapshots, log: LogReader) -> None:
     save(kept, log, 3, 5, 7)
     for position in (5, 7):
         damage(log, position, format=2)
@@ -147,7 +147,7 @@ def test_snapshots_of_another_format_are_dropped_with_one_note(kept: Snapshots, 
 
 
 @pytest.mark.slow(one_in=2)
-def test_save_retains_newest_snapshots_and_one_per_spacing_interval(log: EventLog) -> None:
+def test_save_retains_newest_snapshots_and_one_per_spacing_interval(log: LogReader) -> None:
     log.append(drafts(45), at=1)
     kept = Snapshots(log.store, log.stream, format=1, newest=2, spacing=10)
     save(kept, log, *range(1, 46))
@@ -155,7 +155,7 @@ def test_save_retains_newest_snapshots_and_one_per_spacing_interval(log: EventLo
 
 
 def test_delete_invalid_deletes_only_bad_snapshots_and_stops_when_told(
-    kept: Snapshots, log: EventLog
+    kept: Snapshots, log: LogReader
 ) -> None:
     save(kept, log, 3, 5, 7)
     damage(log, 7, format=2)
@@ -164,7 +164,7 @@ def test_delete_invalid_deletes_only_bad_snapshots_and_stops_when_told(
     assert (kept.delete_invalid(stop=lambda: False), kept.positions()) == (2, [5])
 
 
-def test_damaged_log_keeps_its_invalid_snapshots_for_a_salvage(kept: Snapshots, log: EventLog) -> None:
+def test_damaged_log_keeps_its_invalid_snapshots_for_a_salvage(kept: Snapshots, log: LogReader) -> None:
     save(kept, log, 7)
     damage(log, 7, chain_hash=bytes(32))
     with log.store.write_transaction() as connection:
@@ -175,7 +175,7 @@ def test_damaged_log_keeps_its_invalid_snapshots_for_a_salvage(kept: Snapshots, 
     assert kept.positions() == [7]
 
 
-def test_snapshots_up_to_the_start_of_a_pruned_log_do_not_count(kept: Snapshots, log: EventLog) -> None:
+def test_snapshots_up_to_the_start_of_a_pruned_log_do_not_count(kept: Snapshots, log: LogReader) -> None:
     save(kept, log, 3, 5, 7)
     prune(log, 5, swept=False)
     assert kept.positions() == [7]

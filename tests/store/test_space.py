@@ -8,8 +8,8 @@ from contextlib import nullcontext
 import pytest
 
 from ganger.cli import recording
-from ganger.store.appending_log import AppendingLog
 from ganger.store.errors import StoreFull
+from ganger.store.log import EventLog
 from ganger.store.space import SpaceWatch, measure_space
 from support.commands.serving import GANGER, serving
 from support.objects.build import node
@@ -97,7 +97,7 @@ def test_a_recorder_that_starts_on_a_full_store_waits_for_the_prune(monkeypatch)
 def test_a_store_warns_once_when_a_fifth_of_its_capacity_is_left(store, caplog):
     used = measure_space(store).used
     watch = SpaceWatch(store, limit=2 * used)
-    log = AppendingLog(store, "default")
+    log = EventLog(store, "default")
     watch.check()
     while watch.latest.used <= 1.6 * used:
         assert caplog.messages == []

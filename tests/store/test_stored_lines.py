@@ -11,9 +11,9 @@ from sqlalchemy import select, update
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.events.envelope import OBSERVER, Draft, encode_line
-from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import Store
 from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.retention.stored_lines import DICTIONARY, decompress_line
 from ganger.store.tables import events
 from ganger.store.verify import verify_log
@@ -25,8 +25,8 @@ def as_observed(draft: Draft) -> Draft:
     return replace(draft, actor=OBSERVER)
 
 
-def observed_log(store: Store, count: int) -> EventLog:
-    log = AppendingLog(store, "default")
+def observed_log(store: Store, count: int) -> LogReader:
+    log = EventLog(store, "default")
     log.append(list(map(as_observed, drafts(count))), at=1)
     return log
 
@@ -44,7 +44,7 @@ def test_compression_dictionary_never_changes() -> None:
 @pytest.mark.slow(one_in=2)
 @given(st.lists(any_draft() | any_draft().map(as_observed), min_size=1, max_size=6))
 def test_mix_of_compressed_and_plain_lines_is_read_as_written(
-    new_log: Callable[[], EventLog], batch: list[Draft]
+    new_log: Callable[[], LogReader], batch: list[Draft]
 ) -> None:
     log = new_log()
     log.append(batch, at=1)

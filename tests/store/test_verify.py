@@ -13,13 +13,13 @@ from sqlalchemy import Connection, delete, func, insert, select, update
 from ganger.domain.errors import CorruptLog
 from ganger.domain.events.envelope import decode_line
 from ganger.domain.events.hash_chain import chained_hash
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.repair import verify_and_update_mark
 from ganger.store.tables import events, objects, streams, subjects
 from ganger.store.verify import verify_log
 from support.stores.drafts import any_drafts, draft, drafts
 
-NewLog = Callable[[], EventLog]
+NewLog = Callable[[], LogReader]
 Tamper = Callable[[Connection, int], object]
 
 
@@ -102,7 +102,7 @@ TAMPERS = [
 
 @pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(("tamper", "position"), TAMPERS)
-def test_verify_detects_tampering_at_its_position(log: EventLog, tamper: Tamper, position: int) -> None:
+def test_verify_detects_tampering_at_its_position(log: LogReader, tamper: Tamper, position: int) -> None:
     append_nine_events(log)
     verify_log(log, deep=True)
     damage(log, tamper)
@@ -111,7 +111,7 @@ def test_verify_detects_tampering_at_its_position(log: EventLog, tamper: Tamper,
     assert caught.value.position == position
 
 
-def test_verify_detects_event_older_than_its_predecessor(log: EventLog) -> None:
+def test_verify_detects_event_older_than_its_predecessor(log: LogReader) -> None:
     append_nine_events(log)
     damage(log, rechain(7, at=1))
     damage(log, set_event(7, at_us=1))
@@ -168,7 +168,7 @@ def swap_entries_5_and_6(connection: Connection, stream_id: int) -> None:
     ],
 )
 def test_wrong_subject_index_is_detected_by_deep_verify_and_rebuilt(
-    log: EventLog, tamper: Tamper, position: int, monkeypatch: pytest.MonkeyPatch
+    log: LogReader, tamper: Tamper, position: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("ganger.store.subject_index._SPAN", 3)
     append_nine_events(log)
@@ -201,7 +201,7 @@ def test_memory_of_deep_verify_does_not_grow_with_the_log(new_log: NewLog) -> No
     assert 1.2 * peak_bytes(3_000) > peak_bytes(9_000)
 
 
-def test_verify_reports_progress_after_10000_events(log: EventLog) -> None:
+def test_verify_reports_progress_after_10000_events(log: LogReader) -> None:
     log.append(drafts(10_001), at=1)
     told: list[int] = []
     verify_log(log, progress=told.append)
@@ -231,7 +231,7 @@ def test_verify_detects_flipped_bit_at_its_position(
     assert caught.value.position == event.position
 
 
-def append_nine_events(log: EventLog) -> None:
+def append_nine_events(log: LogReader) -> None:
     """Batches of 3, 3, 2 and 1 events at times 1, 2, 2 and 9; the Pods are p0 to p2, p9 only in the last."""
     log.append(drafts(3), at=1)
     log.append([draft("p0"), draft("p1"), draft("p2")], at=2)
@@ -239,7 +239,7 @@ def append_nine_events(log: EventLog) -> None:
     log.append([draft("p9")], at=9)
 
 
-def damage(log: EventLog, tamper: Tamper) -> None:
+def damage(log: LogReader, tamper: Tamper) -> None:
     """Change the rows of `log` behind its back."""
     with log.store.write_transaction() as connection:
         stream_id = connection.execute(select(streams.c.id).where(streams.c.name == log.stream)).scalar_one()
@@ -248,7 +248,7 @@ def damage(log: EventLog, tamper: Tamper) -> None:
 
 @pytest.mark.slow(one_in=4)
 @pytest.mark.parametrize("wrong_time", [0, 99])
-def test_a_damaged_time_moves_no_intact_event_across_a_cut(log: EventLog, wrong_time: int) -> None:
+def test_a_damaged_time_moves_no_intact_event_across_a_cut(log: LogReader, wrong_time: int) -> None:
     positions = range(1, 8)
     for position in positions:
         log.append(drafts(1), at=position)

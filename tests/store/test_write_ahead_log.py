@@ -9,9 +9,9 @@ import pytest
 from alembic.config import main as alembic
 from sqlalchemy import event
 
-from ganger.store.appending_log import AppendingLog
 from ganger.store.databases.sqlite import backend
 from ganger.store.engine import open_store, upgrade_store
+from ganger.store.log import EventLog
 from support.stores.drafts import drafts
 
 
@@ -79,7 +79,7 @@ def test_the_write_ahead_log_stays_short(tmp_path, location):
 def test_the_write_ahead_log_stays_short_if_events_are_only_appended(tmp_path, monkeypatch):
     monkeypatch.setattr(backend, "WAL_LIMIT", 1_000_000)
     with closing(open_store(tmp_path / "g.db", create=True, durable=False)) as store:
-        log = AppendingLog(store, "default", is_followed=True)
+        log = EventLog(store, "default", is_followed=True)
         for head, draft in enumerate(drafts(500)):
             log.append([draft], at=1, expected=head)
         assert 0 < Path(f"{tmp_path}/g.db-wal").stat().st_size < 2 * backend.WAL_LIMIT

@@ -10,9 +10,9 @@ import pytest
 from sqlalchemy import Connection, event
 
 from ganger.store.append import EventBatch
-from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import Store, open_store
 from ganger.store.errors import StoreLocked
+from ganger.store.log import EventLog
 from ganger.store.verify import verify_log
 from support.stores.drafts import draft
 
@@ -42,7 +42,7 @@ def test_short_writes_do_not_starve_each_other(sqlite_path: Path) -> None:
 
 def test_lock_timeout_names_this_process_when_its_own_write_blocks(sqlite_path: Path) -> None:
     with with_timeout(sqlite_path, 0.05) as store, ThreadPoolExecutor(1) as thread:
-        log = AppendingLog(store, "default")
+        log = EventLog(store, "default")
         with (
             store.write_transaction(),
             pytest.raises(StoreLocked, match="busy with a long write of this process"),
@@ -59,13 +59,11 @@ def test_all_queued_writers_raise_store_locked_on_an_external_lock(sqlite_path: 
         ThreadPoolExecutor(8) as threads,
     ):
         other.execute("BEGIN IMMEDIATE")
-        for append in [
-            threads.submit(AppendingLog(store, f"s{n}").append, [draft()], at=1) for n in range(8)
-        ]:
+        for append in [threads.submit(EventLog(store, f"s{n}").append, [draft()], at=1) for n in range(8)]:
             with pytest.raises(StoreLocked, match="locked by another process or connection: try again"):
                 append.result()
         other.execute("ROLLBACK")
-        assert AppendingLog(store, "s0").append([draft()], at=1).last == 1
+        assert EventLog(store, "s0").append([draft()], at=1).last == 1
 
 
 @pytest.mark.parametrize("error", [KeyboardInterrupt, InterruptedError])
@@ -83,11 +81,11 @@ def test_an_interrupted_write_stores_nothing_and_frees_the_file(
         connection.exec_driver_sql("UPDATE streams SET settled = ?", (1,))
 
     with with_timeout(sqlite_path, 0.1) as store, with_timeout(sqlite_path, 0.1) as other:
-        log = AppendingLog(store, "default")
+        log = EventLog(store, "default")
         log.append([draft()], at=1)
         with pytest.raises(error), log.transaction(alongside=write_more) as pending:
             pending.append(EventBatch(drafts=[draft()], at=2))
-        AppendingLog(other, "default").append([draft()], at=3)
+        EventLog(other, "default").append([draft()], at=3)
         log.append([draft()], at=4)
         assert [each.at for each in log.read()] == [1, 3, 4]
         verify_log(log, deep=True)

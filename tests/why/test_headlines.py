@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from ganger.domain.kube.phrase import Ref
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Effect, Outlook, Stage
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.why.answer.headline import could_change_answer, headline_of, warnings_not_yet_shown
 from ganger.why.question import why_job
 from support.commands.cli_world import Ganger
@@ -52,7 +52,7 @@ def test_overtaking_is_a_field_and_a_line_below_the_headline(count, sqlite_store
     memory = GpuCluster(*nodes(1), policy="kube-scheduler").submit(job("first", 1), job("big", 8)).run(60)
     memory.submit(*(job(f"later-{number}", 1) for number in range(count))).run(60)
 
-    told = why_job(in_log(memory, EventLog(sqlite_store, "log")), Ref("Pod", "default", "big"))
+    told = why_job(in_log(memory, LogReader(sqlite_store, "log")), Ref("Pod", "default", "big"))
 
     main, headline = told.findings[0], headline_of(told)
     assert "later" not in headline.line

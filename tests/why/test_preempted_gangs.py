@@ -12,7 +12,7 @@ from ganger.domain.kube.phrase import Ref
 from ganger.domain.reducer import fold
 from ganger.domain.state.state import State
 from ganger.history.excerpt import Excerpt
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.testing.manifests import composite, group, pod
 from ganger.why.question import why
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
@@ -29,7 +29,7 @@ both_policies = pytest.mark.parametrize("policy", ["kube-scheduler", "gpu"])
 @pytest.fixture
 def ask(sqlite_store):
     def ask(memory, name):
-        cluster = in_log(memory, EventLog(sqlite_store, name))
+        cluster = in_log(memory, LogReader(sqlite_store, name))
         return why(cluster, POD_GROUP, f"default/{name}", budget=SearchBudget(50))
 
     return ask
@@ -131,7 +131,7 @@ def test_under_gpu_why_says_when_the_nomination_of_a_gated_gang_expires(ask):
 
 
 def test_story_of_a_preemptor_says_that_its_nomination_has_ended(sqlite_store):
-    cluster = in_log(gated_preemptor("gpu").run(HOUR), EventLog(sqlite_store, "story"))
+    cluster = in_log(gated_preemptor("gpu").run(HOUR), LogReader(sqlite_store, "story"))
     items = build_story_page(Excerpt(cluster, Ref("PodGroup", "default", "urgent"))).items
     assert [each.text.partition(";")[0] for each in items if each.type == "PodNominated"] == [
         "Pod urgent-0 no longer nominated to a node"
@@ -148,7 +148,7 @@ def test_job_behind_terminating_pods_is_not_told_to_wait_for_running_jobs(ask, p
 
 @both_policies
 def test_terminating_pod_is_called_so(sqlite_store, policy):
-    cluster = in_log(preempted(policy), EventLog(sqlite_store, "pod"))
+    cluster = in_log(preempted(policy), LogReader(sqlite_store, "pod"))
     told = why(cluster, POD, "default/old-0", budget=SearchBudget(50))
     assert told.headline == "Pod default/old-0 is terminating"
 

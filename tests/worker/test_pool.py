@@ -18,7 +18,7 @@ from ganger.store.append import Appended, EventBatch, PendingAppends
 from ganger.store.engine import Store, open_store
 from ganger.store.errors import StoreDamaged, StoreFull, StoreReadOnly, StoreUpgraded
 from ganger.store.leases import acquire, leases_of_streams_with_work
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.verify import verify_log
 from ganger.worker.clocks import Clock, SystemClock, VirtualClock
 from ganger.worker.cluster import Cluster
@@ -93,7 +93,7 @@ def _append(store: Store, name: str, *manifests: Manifest) -> None:
 
 
 def _bound(store: Store, name: str) -> Counter[str]:
-    log = EventLog(store, name)
+    log = LogReader(store, name)
     return Counter(
         subject
         for event in log.events_of_type("PodBound")
@@ -314,7 +314,7 @@ def test_each_pod_is_bound_once_despite_clock_skew_and_server_failures(
         for server in servers:
             server.running = True
         _pass_time(int(SEARCH_INTERVAL_S), *servers)
-        log = EventLog(store, "c")
+        log = LogReader(store, "c")
         verify_log(log)
         assert replay(StoredLog(log)).same
         assert not any(server.pool.paused or server.pool.ended for server in servers)

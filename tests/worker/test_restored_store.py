@@ -13,7 +13,7 @@ from ganger.domain.events import NotWatched
 from ganger.store.engine import Store, open_store
 from ganger.store.errors import NotAStore, StaleEpoch, StoreWentBack
 from ganger.store.leases import UNSETTLED, acquire, read_lease_status, release, renew
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.verify import verify_log
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
@@ -52,7 +52,7 @@ def test_restore_from_backup_rejects_stale_appends_and_reloads_state(
 
 
 def test_recorder_detects_restore_that_lost_only_resource_versions(store: Store, location: str) -> None:
-    writer = writer_of(EventLog(store, "default"))
+    writer = writer_of(LogReader(store, "default"))
     with backed_up(location) as restore:
         writer.write((), {"pods": "7"})
         restore()

@@ -28,7 +28,7 @@ from ganger.history.selection import (
 from ganger.history.times.moments import Moment
 from ganger.history.times.present import stopped_recorder_notes
 from ganger.interpreting.admission.label_selectors import LabelSelector, matches_labels, parse_label_selector
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 
 BEGINNING: Final = Moment(0, LATEST)
 
@@ -110,13 +110,13 @@ def list_periods(
     return PageAndPlace(page, place, tuple(each.place for each in entries))
 
 
-def cursor_of_place(log: EventLog, place: Moment, *, begins: int | None = None) -> str:
+def cursor_of_place(log: LogReader, place: Moment, *, begins: int | None = None) -> str:
     """Return the cursor of a reader that has all items up to a place. The rest is as for `make_cursor`."""
     cursor = make_cursor(log, place.position, begins=begins)
     return cursor if place.now == LATEST else f"{cursor}.{max(place.now, 0)}"
 
 
-def place_of_cursor(log: EventLog, cursor: str, field: str = "cursor") -> Moment:
+def place_of_cursor(log: LogReader, cursor: str, field: str = "cursor") -> Moment:
     """Return the place after which a cursor goes on. Raises as `position_of_cursor`."""
     in_log, _, time = cursor.rpartition(".")
     if not (time.isascii() and time.isdecimal() and len(time) <= len(str(LATEST)) and in_log):

@@ -21,7 +21,7 @@ from ganger.interpreting.findings.finding import Effect, Finding, Outlook, Stage
 from ganger.interpreting.findings.headline import main_detail_of
 from ganger.interpreting.findings.shortage import Horizon, Obstacle
 from ganger.store.chain import StoredEvent
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.why.answer.concluding import figured_findings_and_prospect
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.checks.runner import findings_of
@@ -184,7 +184,7 @@ def as_its_attempt_saw_it(case: Case) -> Case:
 class RecordedLists:
     """The times in which a recorder was reading the cluster. Until their end, a State is incomplete."""
 
-    def __init__(self, log: EventLog) -> None:
+    def __init__(self, log: LogReader) -> None:
         self._log = log
         self._times = LogTimes(log)
         self._ends: dict[int, int] = {}

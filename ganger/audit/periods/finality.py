@@ -12,13 +12,13 @@ from ganger.audit.periods.sweep import BURST_US
 from ganger.history.history import MAX_PAUSE_US
 from ganger.history.times.moments import Moment
 from ganger.interpreting.workloads.lives.standings import HINDSIGHT_US
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 
 LOOK_AHEAD_US: Final = 2 * BURST_US + max(MAX_PAUSE_US, HINDSIGHT_US)
 """For so long, later events can change the beginning of a period: its bursts, and a start or an ending."""
 
 
-def final_moment(log: EventLog, now: int) -> Moment:
+def final_moment(log: LogReader, now: int) -> Moment:
     """Return the moment up to which periods are final at the time `now`, which must have passed.
 
     A period is final if neither its position nor its time is after that moment. Time alone can begin one,

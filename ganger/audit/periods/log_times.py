@@ -4,7 +4,7 @@ from bisect import bisect, insort
 from typing import Final
 
 from ganger.store.chain import StoredEvent
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 
 _BLOCK: Final = 256
 _SEARCHES_FOR_A_READ: Final = 3
@@ -14,7 +14,7 @@ _SEARCHES_FOR_A_READ: Final = 3
 class LogTimes:
     """Answers as the log does. It keeps the times of the blocks of events in which several answers lay."""
 
-    def __init__(self, log: EventLog) -> None:
+    def __init__(self, log: LogReader) -> None:
         self._log = log
         self._searches: dict[int, int] = {}
         self._blocks: list[tuple[int, list[int]]] = []

@@ -18,7 +18,7 @@ from ganger.interpreting.findings.stops import StopCause
 from ganger.interpreting.workloads.lives.pod_life import LOG_DELAY_US
 from ganger.interpreting.workloads.stops.signs import signs_in
 from ganger.store.chain import StoredEvent
-from ganger.store.log import ATTEMPT, EventLog
+from ganger.store.log_reader import ATTEMPT, LogReader
 from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.worker.cluster_view import ClusterView
 
@@ -49,7 +49,7 @@ def victims_of_attempts(cluster: ClusterView, events: Iterable[StoredEvent]) -> 
 class PreemptionReports:
     """What other programs have reported on preemptions at some `positions`. The log has no index of that."""
 
-    def __init__(self, log: EventLog, positions: Iterable[range]) -> None:
+    def __init__(self, log: LogReader, positions: Iterable[range]) -> None:
         self._events = list(_events_on_preemptions(log, _joined(positions)))
 
     def within(self, positions: Iterable[range]) -> list[ev.Event]:
@@ -104,7 +104,7 @@ def _joined(positions: Iterable[range]) -> list[range]:
     return joined
 
 
-def _events_on_preemptions(log: EventLog, positions: Iterable[range]) -> Iterator[ev.Event]:
+def _events_on_preemptions(log: LogReader, positions: Iterable[range]) -> Iterator[ev.Event]:
     read = log.position_before_start()
     for part in positions:
         if (after := max(read, part.start - 1)) >= part.stop - 1:

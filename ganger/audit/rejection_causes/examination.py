@@ -27,7 +27,7 @@ from ganger.interpreting.workloads.jobs.ownership import ownership_index_for
 from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
 from ganger.report.job_index import JOB_CREATOR_KINDS
 from ganger.store.bounded_store import BoundedStore
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.why.case.case import Case
 from ganger.worker.cluster_view import ClusterView
 
@@ -51,7 +51,7 @@ class ExaminationCache:
         self._bookmarks = BoundedStore[Bookmarks](_MAX_CACHED_WAITS)
 
     @contextmanager
-    def keeping_progress(self, log: EventLog, waits: WaitsOfJobs, final: Moment) -> Iterator[WaitsOfJobs]:
+    def keeping_progress(self, log: LogReader, waits: WaitsOfJobs, final: Moment) -> Iterator[WaitsOfJobs]:
         """Yield waits that go on from their bookmarks. Keep the new ones, even after a deadline."""
         start = log.position_before_start()  # a wait that began before a prune is cut from the new start
         used: dict[Hashable, Bookmarks] = {}

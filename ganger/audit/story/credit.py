@@ -15,7 +15,7 @@ from ganger.domain.objects import Pod
 from ganger.history.followed_pods import lives_of_pods
 from ganger.history.times.moments import Moment
 from ganger.interpreting.findings.changes import Change
-from ganger.store.log import ATTEMPT
+from ganger.store.log_reader import ATTEMPT
 from ganger.why.case.case import Case
 from ganger.why.doors.audit import Release
 

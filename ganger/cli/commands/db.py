@@ -30,7 +30,7 @@ lazy from ganger.store.files.backup import (
     restore_backup,
     write_backup,
 )
-lazy from ganger.store.log import EventLog
+lazy from ganger.store.log_reader import LogReader
 lazy from ganger.store.retention.sizes import measure_store_size
 lazy from ganger.store.schema_revision import REVISION, StoreVersion
 lazy from ganger.worker.prepare_upgrade import prepare_snapshots
@@ -138,7 +138,7 @@ def prepare(settings: Settings) -> None:
     with open_configured_store(settings, create=False) as store:
         for name in stream_names(store):
             with progress_bar(f"preparing {name}") as bar:
-                position = prepare_snapshots(EventLog(store, name), bar)
+                position = prepare_snapshots(LogReader(store, name), bar)
             print(f"prepared cluster {name!r} up to position {position}")
 
 
@@ -174,7 +174,7 @@ def upgrade(settings: Settings, schema_only: bool, timeout: float) -> int:
     with closing(open_store(settings.store, create=False)) as store:
         names = stream_names(store)
         build_caches_or_warn(store, names)
-        return 1 if any(EventLog(store, name).read_harm() for name in names) else 0
+        return 1 if any(LogReader(store, name).read_harm() for name in names) else 0
 
 
 def _describe_version(version: StoreVersion) -> str:
@@ -196,7 +196,7 @@ def _print_requirements(version: StoreVersion) -> None:
     print_table(["RELEASE", "NEEDED FOR"], rows)
 
 
-def _salvage_and_print_loss(log: EventLog) -> IntactPart | None:
+def _salvage_and_print_loss(log: LogReader) -> IntactPart | None:
     part = find_intact_part(log)
     if part is None:
         return None

@@ -5,18 +5,18 @@ from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP
 from ganger.domain.state.state import State
 from ganger.history.lookup.find import AmbiguousName, format_job_list
 from ganger.store.chain import StoredEvent
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 lazy from ganger.history.lookup.gang_declarations import DeclarationReader, GangDeclaration
 
 
-def may_be_absent(log: EventLog, key: str, until: int | None, *, after_deletion: bool) -> bool:
+def may_be_absent(log: LogReader, key: str, until: int | None, *, after_deletion: bool) -> bool:
     """Return whether `find_declaration` can find a job for a gang. This test needs no State."""
     last = _last_event_of_gang(log, key, until)
     return last is None or (after_deletion and last.type in (PodGroupDeleted.__name__, PodDeleted.__name__))
 
 
 def find_declaration(
-    log: EventLog, state: State, namespace: str | None, name: str, *, after_deletion: bool, search: bool
+    log: LogReader, state: State, namespace: str | None, name: str, *, after_deletion: bool, search: bool
 ) -> GangDeclaration | None:
     """Return the declaration of the job that stands for a gang; None if there is none, or the gang exists.
 
@@ -50,7 +50,7 @@ def _exists(state: State, key: str) -> bool:
     return key in state.groups or key in state.composites or bool(members.pending or members.bound)
 
 
-def _last_event_of_gang(log: EventLog, key: str, until: int | None) -> StoredEvent | None:
+def _last_event_of_gang(log: LogReader, key: str, until: int | None) -> StoredEvent | None:
     for kind in (POD_GROUP, COMPOSITE_POD_GROUP):
         for stored in log.history(f"{kind.name}/{key}", until=until, limit=1, newest_first=True):
             return stored

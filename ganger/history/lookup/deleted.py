@@ -16,7 +16,7 @@ from ganger.history.followed_pods import decode_in_order, stages_after
 from ganger.history.lives import descendant_group_events
 from ganger.interpreting.workloads.lives.pod_life import LifeStage
 from ganger.store.chain import StoredEvent
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import records_of
 
@@ -73,7 +73,7 @@ def _read_deleted_object(cluster: ClusterView, kind: Kind, key: str, until: int)
     )
 
 
-def _events_since_creation(log: EventLog, kind: Kind, key: str, until: int) -> list[StoredEvent]:
+def _events_since_creation(log: LogReader, kind: Kind, key: str, until: int) -> list[StoredEvent]:
     """Return the events of the newest object with this key, the oldest first."""
     events = []
     for stored in log.history(f"{kind.name}/{key}", until=until, newest_first=True):
@@ -83,7 +83,7 @@ def _events_since_creation(log: EventLog, kind: Kind, key: str, until: int) -> l
     return events[::-1]
 
 
-def _was_group_created(log: EventLog, group: str, until: int) -> bool:
+def _was_group_created(log: LogReader, group: str, until: int) -> bool:
     events = log.history(f"{POD_GROUP.name}/{group}", until=until)
     return any(stored.type == f"{POD_GROUP.name}Added" for stored in events)
 
@@ -118,7 +118,7 @@ def _last_ends_of_pods(cluster: ClusterView, events: Sequence[Event]) -> list[Ev
     return ends
 
 
-def first_job_deletion_event(log: EventLog, job: Ref, until: int) -> StoredEvent | None:
+def first_job_deletion_event(log: LogReader, job: Ref, until: int) -> StoredEvent | None:
     """Return the first log event of a job's deletion; None if the log never saw the job before that."""
     began = None
     for stored in log.history(job.subject, until=until, newest_first=True):

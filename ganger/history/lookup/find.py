@@ -20,7 +20,7 @@ from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.state.state import State
-from ganger.store.log import PAGE, EventLog
+from ganger.store.log_reader import PAGE, LogReader
 from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import visible_record_of, visible_records_of
 
@@ -73,7 +73,7 @@ def _has_ever_existed(cluster: ClusterView, state: State, kind: Kind, key: str) 
     return any(cluster.log.history(f"{kind.name}/{key}", limit=1))
 
 
-def logged_namespaces_of(log: EventLog, kind: Kind, name: str) -> list[str]:
+def logged_namespaces_of(log: LogReader, kind: Kind, name: str) -> list[str]:
     """Return the namespaces that have ever had an object of this kind and name."""
     keys = (key.partition("/") for key in log.search_object_keys(kind.name, name, page=PAGE))
     return sorted({namespace for namespace, _, logged_name in keys if logged_name == name})
@@ -94,7 +94,7 @@ def not_found_with_hint(state: State, kind: Kind, key: str) -> NotFound:
     return NotFound(text, name=name, group=kind.group, kind=kind.plural)
 
 
-def with_date_of_cut(log: EventLog, error: NotFound) -> NotFound:
+def with_date_of_cut(log: LogReader, error: NotFound) -> NotFound:
     """Return `error` with the date at which a pruned log or a window begins; unchanged for a whole log."""
     cut = log.head_before_start()
     if cut.position == 0:

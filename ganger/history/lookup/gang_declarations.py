@@ -22,7 +22,7 @@ from ganger.interpreting.workloads.jobs.registry import REPEATING_KINDS, readers
 from ganger.interpreting.workloads.lives.demand import PARSE_ERRORS
 from ganger.interpreting.workloads.undeclared_kinds import is_job_kind, job_kinds_in
 from ganger.store.chain import StoredEvent
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 
 MAX_SEARCHED_JOBS: Final = 2_000
 """The number of the newest jobs of each kind that a search reads."""
@@ -57,7 +57,7 @@ class _DeclaringVersion(NamedTuple):
 class DeclarationReader:
     """Reads the declarations of the gangs called `name`, as of `state`. A namespace of None is any."""
 
-    def __init__(self, log: EventLog, state: State, name: str) -> None:
+    def __init__(self, log: LogReader, state: State, name: str) -> None:
         self._log = log
         self._state = state
         self._name = name

@@ -5,7 +5,7 @@ from ganger.domain.state.state import State
 from ganger.interpreting.workloads.jobs.ownership import namespaces_in
 from ganger.interpreting.workloads.read_scope import recorded_namespaces
 from ganger.interpreting.workloads.undeclared_kinds import job_kinds_in
-from ganger.store.log import PAGE
+from ganger.store.log_reader import PAGE
 from ganger.worker.cluster_view import ClusterView
 
 

@@ -6,7 +6,7 @@ from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import Kind, find_kind, not_found_error
 from ganger.domain.kube.phrase import Ref
 from ganger.history.lookup.find import logged_namespaces_of, namesake_hints, with_date_of_cut
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 lazy from ganger.interpreting.workloads.jobs.job_kind import JOB_KIND
 lazy from ganger.interpreting.workloads.jobs.registry import READER_OF
 lazy from ganger.interpreting.workloads.read_kinds.published_policy import LEASE
@@ -27,7 +27,7 @@ def _kinds_other_than_jobs() -> list[Kind]:
     return [each.kind for each in (*READ_KINDS, JOB_KIND, LEASE) if each.name not in READER_OF]
 
 
-def find_recorded_object(log: EventLog, kind: Kind, namespace: str, name: str, *, only: bool) -> Ref:
+def find_recorded_object(log: LogReader, kind: Kind, namespace: str, name: str, *, only: bool) -> Ref:
     """Return the object in `namespace`, or, unless `only` is set, in the one namespace that has had it.
 
     Raises NotFound, which names the namespaces that have had it.

@@ -8,10 +8,10 @@ from bisect import bisect_left
 from ganger.domain.events.envelope import decode_line
 from ganger.store.chain import StoredEvent
 from ganger.store.errors import DamagedEvent
-from ganger.store.log import ATTEMPT, EventLog
+from ganger.store.log_reader import ATTEMPT, LogReader
 
 
-def start_of_decision(log: EventLog, position: int) -> int | None:
+def start_of_decision(log: LogReader, position: int) -> int | None:
     """Return the position of the attempt whose decision has the event at `position`; None if none has it."""
     event = _intact_event(log, position)
     if event is not None and event.type != ATTEMPT:
@@ -19,7 +19,7 @@ def start_of_decision(log: EventLog, position: int) -> int | None:
     return event.position if event is not None and event.type == ATTEMPT else None
 
 
-def end_of_decision(log: EventLog, position: int) -> int:
+def end_of_decision(log: LogReader, position: int) -> int:
     """Return the last position of the decision that has the event at `position`; else `position` itself."""
     following = _intact_event(log, position + 1)
     if following is None or decode_line(following.line).index == 0:
@@ -38,7 +38,7 @@ def end_of_decision(log: EventLog, position: int) -> int:
     return position + bisect_left(range(position + 1, position + step), True, key=is_beyond)
 
 
-def _intact_event(log: EventLog, position: int) -> StoredEvent | None:
+def _intact_event(log: LogReader, position: int) -> StoredEvent | None:
     """A damaged event belongs to no decision. Whoever needs its content reports the damage."""
     try:
         return log.get(position)

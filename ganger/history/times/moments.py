@@ -29,7 +29,7 @@ from ganger.history.times.written_times import (
 )
 from ganger.store.chain import StoredEvent
 from ganger.store.errors import DamagedEvent
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.worker.cluster_view import ClusterView
 
 MOMENT_FORMS = "a position (120), an RFC 3339 time (2026-01-01T00:00:00Z), a date or an age (2h)"
@@ -109,7 +109,7 @@ def _to_utc_datetime(at: int) -> datetime:
     return datetime.fromisoformat(rfc3339(at))
 
 
-def log_start_time(log: EventLog) -> int | None:
+def log_start_time(log: LogReader) -> int | None:
     """Return the start of `log` in microseconds; None if it is empty."""
     base = log.head_before_start()
     if base.position:

@@ -12,7 +12,7 @@ from typing import Final
 from ganger.domain.events import CLUSTER, NotWatched
 from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.skipped_damage import skipping_damage
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster_view import ClusterView
@@ -78,7 +78,7 @@ def stopped_recorder_notes(cluster: ClusterView, until: int) -> list[str]:
     return [f"Nothing has been recorded since {rfc3339(stopped)}."]
 
 
-def _has_logged_stop(log: EventLog, last_position: int) -> bool:
+def _has_logged_stop(log: LogReader, last_position: int) -> bool:
     """Return True if the last event is that of a recorder's shutdown."""
     with skipping_damage():
         last = list(log.history(CLUSTER, after=last_position - 1, until=last_position))

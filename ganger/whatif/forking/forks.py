@@ -15,7 +15,7 @@ from ganger.store.branch import Branch, BranchSnapshots
 from ganger.store.chain import LogHead
 from ganger.store.files.archive import export_log
 from ganger.store.files.importing import import_log
-from ganger.store.log import ATTEMPT, EventLog
+from ganger.store.log_reader import ATTEMPT, LogReader
 from ganger.whatif.forking.record_replay import RecordReplayer
 from ganger.whatif.forking.request_replay import RequestReplayer
 from ganger.worker.atomic_commit import Write
@@ -98,7 +98,7 @@ class Fork:
 class AttemptSchedule:
     """The times of the scheduling attempts in a range of the log, so that a fork can repeat them."""
 
-    def __init__(self, log: EventLog, after: int, until: int) -> None:
+    def __init__(self, log: LogReader, after: int, until: int) -> None:
         found = log.events_of_type(ATTEMPT, after=after, until=until)
         self._attempts = map(decode_attempt, found)
         self._next = next(self._attempts, None)

@@ -22,7 +22,7 @@ from ganger.history.followed_pods import UNREAD_TYPES
 from ganger.interpreting.admission.groups import PROTECTION_FINALIZER
 from ganger.interpreting.workloads.lives.follower import PodFollower
 from ganger.interpreting.workloads.lives.pod_life import PodLife
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.whatif.forking.read_object_replay import ReadObjectReplayer
 from ganger.whatif.forking.request_replay import RequestReplayer, replay_pod_update
 from ganger.whatif.forking.simulated_pods import SimulatedPods, controller_uid_or
@@ -126,7 +126,7 @@ class PodReplayer:
     A Pod's life is read lazily, at its first event, so a short simulation reads little.
     """
 
-    def __init__(self, log: EventLog, fork: Cluster, until: int) -> None:
+    def __init__(self, log: LogReader, fork: Cluster, until: int) -> None:
         self._log, self._fork, self._after, self._until = log, fork, fork.position, until
         self._begin = fork.state.at
         self._unread = {key: copy(pod) for key, pod in fork.state.pods.items()}

@@ -28,7 +28,7 @@ from ganger.domain.state.labelled_manifests import is_derived_from_labels
 from ganger.domain.state.state import State
 from ganger.store.chain import StoredEvent
 from ganger.store.errors import DamagedEvent
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.worker import kubelet, podgc
 from ganger.worker.batch import Batch
 from ganger.worker.cluster import Cluster
@@ -109,7 +109,7 @@ class RequestReplayer:
         return has_more_events and GANGER_SCHEDULER in event.payload.scheduler_names
 
 
-def _request_events(log: EventLog, after: int, until: int) -> Iterator[StoredEvent]:
+def _request_events(log: LogReader, after: int, until: int) -> Iterator[StoredEvent]:
     own = (SCHEDULER, kubelet.ACTOR, podgc.ACTOR, manager.ACTOR)
     return (stored for stored in log.read(after, until) if decode_line(stored.line).actor not in own)
 

@@ -36,7 +36,7 @@ from ganger.interpreting.workloads.jobs.reader import JobFacts, JobPart, JobRead
 from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader, CronJobReader
 from ganger.interpreting.workloads.jobs.registry import READER_OF
 from ganger.interpreting.workloads.lives.pod_life import PodLife
-from ganger.store.log import MAX_POSITION
+from ganger.store.log_reader import MAX_POSITION
 from ganger.why.blame.past_runs import (
     MAX_EVENTS,
     GoodRun,

@@ -24,7 +24,7 @@ from ganger.interpreting.workloads.lives.demand import DatedDemand
 from ganger.interpreting.workloads.lives.pod_life import LifeStage, PodLife
 from ganger.interpreting.workloads.lives.runs import job_life
 from ganger.interpreting.workloads.reporters.kubelet import LONG_RUN_US
-from ganger.store.log import MAX_POSITION
+from ganger.store.log_reader import MAX_POSITION
 from ganger.why.blame.written_fields import written_differences
 from ganger.why.case.case import Case
 

@@ -24,7 +24,7 @@ from ganger.explaining.repeated_attempt import RepeatedAttempt
 from ganger.interpreting.describing.figures.references import format_subject
 from ganger.interpreting.workloads.read_kinds.published_policy import published_policy
 from ganger.interpreting.workloads.read_scope import forbidden_resources, is_snapshot_without_history
-from ganger.store.log import NODE_EVENTS
+from ganger.store.log_reader import NODE_EVENTS
 from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.trial.dry_run_scheduler import Admission, DryRunDecision, DryRunScheduler, SharedStateCopy
 from ganger.why.case.past_cluster import PastCluster

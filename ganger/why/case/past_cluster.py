@@ -49,7 +49,7 @@ from ganger.interpreting.workloads.read_scope import (
 )
 from ganger.store.chain import StoredEvent
 from ganger.store.errors import DamagedEvent
-from ganger.store.log import ATTEMPT
+from ganger.store.log_reader import ATTEMPT
 from ganger.store.skipped_damage import dropped_at_damage, left_out_if_unreadable, skip_or_raise
 from ganger.trial.dry_run_scheduler import EventPrefetcher
 from ganger.worker.cluster_view import ClusterView

@@ -28,7 +28,7 @@ from ganger.interpreting.workloads.jobs.ownership import namespaces_in
 from ganger.interpreting.workloads.jobs.registry import READER_OF
 from ganger.interpreting.workloads.read_kinds.events import KUBE_EVENT
 from ganger.interpreting.workloads.read_kinds.pod_status import POD_STATUS
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.why.answer.outlook import lasting_cause_first
 from ganger.why.answer.present_wait import wait_start_of
 from ganger.why.case.case import SCHEDULED_KINDS, Case
@@ -218,7 +218,7 @@ def _find_job_cause(many: ManyJobs, case: Case, before: JobWithCause | None) -> 
     return JobWithCause(case.ref, cause.code, prospect.outlook, gpu_demand_of(case).gpus, since)
 
 
-def _changed_objects_between(log: EventLog, after: int, until: int) -> _ChangesSince:
+def _changed_objects_between(log: LogReader, after: int, until: int) -> _ChangesSince:
     if after <= log.position_before_start() or not 0 <= until - after <= _MAX_EVENTS:
         return _ChangesSince(everything=True)
     changes = _ChangesSince()

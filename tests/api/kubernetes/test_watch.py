@@ -24,7 +24,7 @@ from ganger.exporting.retention import prune
 from ganger.history.changes import ChangeReader, ObjectVersions
 from ganger.store.engine import Store
 from ganger.store.errors import StoreLocked, StoreUnavailable
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.testing.strategies import memory_clusters
 from ganger.worker.clocks import SystemClock, VirtualClock
 from ganger.worker.cluster import Cluster
@@ -431,7 +431,7 @@ def test_watcher_too_far_behind_gets_a_410_error(live: Live, monkeypatch: pytest
     live.clusters.close()
 
 
-def _stored_cluster(store: Store, log: EventLog, memory_cluster: MemoryCluster) -> Cluster:
+def _stored_cluster(store: Store, log: LogReader, memory_cluster: MemoryCluster) -> Cluster:
     """The history of `memory_cluster` as a cluster of `store`."""
     firsts = [*memory_cluster.batches, len(memory_cluster.events) + 1]
     for first, after in pairwise(firsts):
@@ -485,7 +485,7 @@ SELECTIONS = [
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(memory_cluster=memory_clusters(min_size=5), data=st.data())
 def test_list_followed_by_watch_yields_same_objects_as_a_later_list(
-    new_log: Callable[[], EventLog],
+    new_log: Callable[[], LogReader],
     monkeypatch: pytest.MonkeyPatch,
     memory_cluster: MemoryCluster,
     data: st.DataObject,

@@ -22,7 +22,7 @@ from ganger.interpreting.findings.finding import Outlook
 from ganger.record.progress import KindStats, RecorderProgress
 from ganger.schedule.scheduler_metrics import SchedulerMetrics
 from ganger.store.background_verifier import BackgroundVerifier
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.store.space import SpaceWatch
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -136,7 +136,7 @@ def _scheduler_samples() -> list[Sample]:
     with TemporaryDirectory() as folder, closing(open_new_store(Path(folder, "log.db"))) as store:
         figures = SchedulerMetrics(Cluster.open(store, "prod", clock=VirtualClock(0)))
         verifier = BackgroundVerifier(store)
-        verifier.add_log(EventLog(store, "prod"), until=0)
+        verifier.add_log(LogReader(store, "prod"), until=0)
         space = SpaceWatch(store)
         space.check()
         app = metrics_app("prod", RecorderProgress(), scheduler=figures, verifier=verifier, space=space)

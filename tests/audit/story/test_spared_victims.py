@@ -3,7 +3,7 @@
 from ganger.audit.story.story import build_story_page
 from ganger.domain.kube.phrase import Ref
 from ganger.history.excerpt import Excerpt
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from support.running.staged_failures import StagedFailures
 
 
@@ -13,7 +13,7 @@ def preemptions(staged, **how):
 
 
 def test_story_distinguishes_called_off_preemption_from_real_one(sqlite_store):
-    staged = StagedFailures(EventLog(sqlite_store, "real"), 2).submit("blue/low", 2).run(10)
+    staged = StagedFailures(LogReader(sqlite_store, "real"), 2).submit("blue/low", 2).run(10)
     staged.world.server.denied_namespaces.add("red")
     staged.submit("red/urgent", 2, priority=10).run(30)
     called_off = "the preemption of 2 Pods by PodGroup/red/urgent was cancelled; they were not stopped"

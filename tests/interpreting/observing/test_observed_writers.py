@@ -12,7 +12,7 @@ from ganger.domain.kube.times import rfc3339
 from ganger.interpreting.describing.writers import writer_of
 from ganger.interpreting.findings.changes import FieldChange, ListItem
 from ganger.record.writer import RecordWriter
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from support.commands.cli_world import Ganger
 from support.running.record_writing import cluster_of, seen
 
@@ -68,7 +68,7 @@ def named_writers(events):
 @pytest.fixture
 def record(sqlite_store):
     def record_lines(*lines):
-        log = EventLog(sqlite_store, "default")
+        log = LogReader(sqlite_store, "default")
         RecordWriter(cluster_of(log), "uid").write([seen(each["object"], each["type"]) for each in lines], {})
         stored = list(log.read(1))
         assert all(each.line == canonical_json(json.loads(each.line)) for each in stored)

@@ -18,7 +18,7 @@ from ganger.interpreting.workloads.gang_systems.registry import ADAPTERS
 from ganger.interpreting.workloads.trimming.trimmed_objects import decode_without_nulls
 from ganger.store import tables
 from ganger.store.engine import Store, open_store
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.worker import folded_log
 from support.objects.claim_kinds import example
 from support.running.observed import FOREIGN, RECORDINGS, added, read_changes
@@ -104,7 +104,7 @@ def _observations() -> list[Observation]:
 def _secrets_in_record(path: Path, keep: Keep) -> set[str]:
     """Return the secrets in the files, the log lines, and the decompressed snapshots and pages."""
     with closing(open_store(str(path), create=False, durable=False)) as store:
-        log = EventLog(store, "c")
+        log = LogReader(store, "c")
         events = writer_of(log, keep=keep).write(_observations(), {})
         unread = [each.payload.key for each in events if isinstance(each.payload, NotUnderstood)]
         assert unread == ["a/type", "a/value"]
@@ -134,7 +134,7 @@ def test_keep_all_stores_secrets_of_every_kind_and_field(sqlite_path: Path) -> N
 
 
 def test_keep_all_is_noted_in_log_and_emits_events_only_for_changes(sqlite_store: Store) -> None:
-    log = EventLog(sqlite_store, "c")
+    log = LogReader(sqlite_store, "c")
     pods = [
         listed_pod("a/p", resourceVersion="1"),
         listed_pod("a/p", resourceVersion="2", managedFields=[{"manager": "kubelet"}]),

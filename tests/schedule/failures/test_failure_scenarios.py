@@ -9,7 +9,7 @@ from ganger.domain import events as ev
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from support.failing_cluster.cluster import FailingCluster
 from support.failing_cluster.jobs import Job
 from support.failing_cluster.kubelets import Fault
@@ -45,7 +45,7 @@ class Situation(FailingCluster):
 def cluster_of(sqlite_store):
     def make(nodes, *, evicts_others=False, **settings):
         return Situation(
-            EventLog(sqlite_store, "failing"), nodes, GpuPolicy(**settings), evicts_others=evicts_others
+            LogReader(sqlite_store, "failing"), nodes, GpuPolicy(**settings), evicts_others=evicts_others
         )
 
     return make

@@ -5,7 +5,7 @@ import pytest
 from ganger.domain.scheduling.gpu import holds, order, reservations
 from ganger.domain.scheduling.gpu import policy as gpu_policy
 from ganger.domain.state.gpu import job_records
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from support.failing_cluster.choices import HELD_CAPACITY, NEEDLESS_VICTIM, OUT_OF_TURN
 from support.failing_cluster.jobs import Job
 from support.failing_cluster.objects import DAY, HOUR, MINUTE
@@ -16,7 +16,7 @@ from support.running.staged_failures import StagedFailures
 
 @pytest.fixture
 def cluster_of(sqlite_store):
-    return lambda nodes, **policy: StagedFailures(EventLog(sqlite_store, "failing"), nodes, **policy)
+    return lambda nodes, **policy: StagedFailures(LogReader(sqlite_store, "failing"), nodes, **policy)
 
 
 def test_judge_flags_idle_node_even_if_a_higher_priority_job_waits_too(cluster_of, monkeypatch):

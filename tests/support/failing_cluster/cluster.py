@@ -7,7 +7,7 @@ from itertools import count
 from ganger.domain.events import NotUnderstood, SchedulerConfigured
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
-from ganger.store.appending_log import AppendingLog
+from ganger.store.log import EventLog
 from support.failing_cluster.choices import ChoiceJudge
 from support.failing_cluster.job_records import JobRecords
 from support.failing_cluster.jobs import JobController
@@ -22,9 +22,7 @@ from support.running.binding_world import BindingWorld
 
 
 class FailingCluster:
-    def __init__(
-        self, log: AppendingLog, nodes: int, policy: GpuPolicy, *, evicts_others: bool = False
-    ) -> None:
+    def __init__(self, log: EventLog, nodes: int, policy: GpuPolicy, *, evicts_others: bool = False) -> None:
         self.world = BindingWorld(log, {}, evicts_others=evicts_others)
         self.world.commit([SchedulerConfigured(gpu=policy, scheduler_names=("ganger",))])
         self.objects = objects = Objects(self.world.server)

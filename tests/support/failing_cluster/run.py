@@ -6,8 +6,8 @@ from pathlib import Path
 from random import Random
 from tempfile import TemporaryDirectory
 
-from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import open_store
+from ganger.store.log import EventLog
 from support.failing_cluster.cluster import FailingCluster
 from support.failing_cluster.faults import Faults
 from support.failing_cluster.jobs import Job
@@ -24,7 +24,7 @@ def simulate(seed: int, days: float = DAYS) -> Run:
         TemporaryDirectory(prefix="ganger-failures-") as folder,
         closing(open_store(Path(folder, "ganger.db"), create=True, durable=False)) as store,
     ):
-        run = Run(seed, AppendingLog(store, "failing"))
+        run = Run(seed, EventLog(store, "failing"))
         try:
             run.run_until(VIRTUAL_START_US + int(days * DAY))
         except Exception as error:
@@ -34,7 +34,7 @@ def simulate(seed: int, days: float = DAYS) -> Run:
 
 
 class Run(FailingCluster):
-    def __init__(self, seed: int, log: AppendingLog) -> None:
+    def __init__(self, seed: int, log: EventLog) -> None:
         self.seed, random = seed, Random(seed)
         self.scenario = scenario = Scenario.draw(random)
         super().__init__(log, scenario.nodes, scenario.policy, evicts_others=scenario.has_other_scheduler)

@@ -2,14 +2,14 @@
 
 import sys
 
-from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import open_store
+from ganger.store.log import EventLog
 from support.stores.drafts import drafts
 
 
 def main(location: str, stream: str) -> None:
     """Append batches of one, two, … events, each about objects of its own and a shared one."""
-    log = AppendingLog(open_store(location, create=False, durable=False), stream)
+    log = EventLog(open_store(location, create=False, durable=False), stream)
     size = 0
     while True:
         size = size % 400 + 1

@@ -16,10 +16,10 @@ from sqlalchemy import Engine, Pool, event
 
 from ganger.domain.events.envelope import Draft
 from ganger.store.append import EventBatch
-from ganger.store.appending_log import AppendingLog
 from ganger.store.databases import sqlite
 from ganger.store.engine import open_store
 from ganger.store.leases import acquire
+from ganger.store.log import EventLog
 from support.stores.drafts import draft, drafts
 
 BEFORE = 5
@@ -30,7 +30,7 @@ BULK = 300
 COPIED_ROWS = 100  # a step each
 
 
-def prepare(log: AppendingLog) -> None:
+def prepare(log: EventLog) -> None:
     """Append the events that are acknowledged before the crash."""
     log.append(drafts(BEFORE), at=1)
 
@@ -40,7 +40,7 @@ def batch_of(scenario: str) -> list[Draft]:
     return [*drafts(BULK if scenario == "bulk" else 3), draft("new", kind="GroupAttempted")]
 
 
-def append_batch(log: AppendingLog, scenario: str) -> None:
+def append_batch(log: EventLog, scenario: str) -> None:
     """Append it; the idempotency key makes it safe to do again."""
     match scenario:
         case "keyless":
@@ -97,7 +97,7 @@ def counted(write_row: Callable[..., None], count: Callable[[], None]) -> Callab
 def run(location: str, stream: str, scenario: str, step: int) -> None:
     """One task, in a process of its own."""
     store = open_store(location, create=False, durable=False)
-    log = AppendingLog(store, stream)
+    log = EventLog(store, stream)
     if scenario != "first":
         prepare(log)
     kill_at(step)

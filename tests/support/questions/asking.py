@@ -12,8 +12,8 @@ from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.events.upcasters import encode_event_for_append
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.snapshots.codec import copy_state
-from ganger.store.appending_log import AppendingLog
 from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.testing.memory_cluster import MemoryCluster
 from ganger.why.answer.explanation import Explanation
 from ganger.why.case.case import Case
@@ -62,9 +62,9 @@ def named_case(name: str) -> list[Manifest]:
     return json.loads(gzip.decompress((NAMED / name / "after.json.gz").read_bytes()))["items"]
 
 
-def in_log(memory: MemoryCluster, log: EventLog) -> Cluster:
+def in_log(memory: MemoryCluster, log: LogReader) -> Cluster:
     """The cluster in `memory` at its time, in the empty `log`."""
-    log = AppendingLog(log.store, log.stream)
+    log = EventLog(log.store, log.stream)
     for first, end in pairwise([*memory.batches, len(memory.events) + 1]):
         events = memory.events[first - 1 : end - 1]
         log.append([encode_event_for_append(each.payload, actor="test") for each in events], at=events[0].at)

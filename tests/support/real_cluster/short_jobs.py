@@ -7,7 +7,7 @@ from random import Random
 
 from ganger.store.engine import open_store
 from ganger.store.errors import StoreError
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.testing.manifests import node, pod
 from support.api_servers.real_api_server import TIMEOUT_S, wait_until
 from support.commands.serving import GANGER
@@ -70,6 +70,6 @@ def _has_seen(path: Path, subject: str) -> bool:
     except StoreError:  # it has no tables yet
         return False
     try:
-        return any(True for _ in EventLog(store, "default").history(subject))
+        return any(True for _ in LogReader(store, "default").history(subject))
     finally:
         store.close()

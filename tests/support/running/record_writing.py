@@ -8,7 +8,7 @@ from ganger.domain.events import Event, Keep
 from ganger.interpreting.observing.observer import Change, Observation
 from ganger.interpreting.workloads.needed_kinds import is_needed_kind
 from ganger.record.writer import RecordWriter
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.objects.build import VIRTUAL_START_US
@@ -22,12 +22,12 @@ NODE = {
 }
 
 
-def cluster_of(log: EventLog) -> Cluster:
+def cluster_of(log: LogReader) -> Cluster:
     """The cluster as a new process finds it."""
     return Cluster.open(log.store, log.stream, clock=VirtualClock(NOW))
 
 
-def writer_of(log: EventLog, identity: str = "uid-a", keep: Keep = "scheduling") -> RecordWriter:
+def writer_of(log: LogReader, identity: str = "uid-a", keep: Keep = "scheduling") -> RecordWriter:
     """The writer of a new process."""
     return RecordWriter(cluster_of(log), identity, keep)
 

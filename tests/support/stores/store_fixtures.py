@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from ganger.store.appending_log import AppendingLog
 from ganger.store.engine import Store, open_store, upgrade_store
+from ganger.store.log import EventLog
 from support.stores.empty_store import empty_store
 from support.stores.postgres import Postgres
 from support.suite.programs import NOT_INSTALLED, POSTGRESQL, find_postgres
@@ -105,13 +105,13 @@ def shared_store(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPa
 
 
 @pytest.fixture(scope="session")
-def new_log(shared_store: Store) -> Callable[[], AppendingLog]:
+def new_log(shared_store: Store) -> Callable[[], EventLog]:
     """Makes empty logs in the shared store: cheap enough for every example of a property."""
-    return lambda: AppendingLog(shared_store, f"stream-{next(_names)}")
+    return lambda: EventLog(shared_store, f"stream-{next(_names)}")
 
 
 @pytest.fixture
-def log(new_log: Callable[[], AppendingLog]) -> AppendingLog:
+def log(new_log: Callable[[], EventLog]) -> EventLog:
     """An empty log in the shared store."""
     return new_log()
 

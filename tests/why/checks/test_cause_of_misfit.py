@@ -3,7 +3,7 @@
 import pytest
 
 from ganger.domain.kube.kinds import kind_named
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.testing.manifests import group, pod
 from ganger.why.question import why
 from support.objects.gpu_cluster import GpuCluster, job, nodes
@@ -13,7 +13,7 @@ from support.questions.asking import in_log
 @pytest.fixture
 def ask(sqlite_store):
     def ask(cluster, name="train"):
-        return why(in_log(cluster, EventLog(sqlite_store, "a")), kind_named("PodGroup"), f"default/{name}")
+        return why(in_log(cluster, LogReader(sqlite_store, "a")), kind_named("PodGroup"), f"default/{name}")
 
     return ask
 

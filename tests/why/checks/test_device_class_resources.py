@@ -4,7 +4,7 @@ import pytest
 
 from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.kinds import POD
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.testing.manifests import node, pod
 from ganger.why.question import why
 from support.objects.devices import gpus, pool, resource
@@ -26,7 +26,7 @@ def pod_requesting(name, scheduler="ganger"):
 
 @pytest.mark.parametrize("name", [IMPLICIT, "nvidia.com/gpu"])
 def test_device_class_resource_is_the_cause_even_if_no_device_is_free(sqlite_store, name):
-    world = StagedFailures(EventLog(sqlite_store, "real"), 0).world
+    world = StagedFailures(LogReader(sqlite_store, "real"), 0).world
     for manifest in (node("n1"), CLASS, pool(gpus(0)), pod_requesting(name)):
         world.server.put(manifest)
     world.settle()

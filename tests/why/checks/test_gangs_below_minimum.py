@@ -9,7 +9,7 @@ from ganger.cli.text.why import render_why
 from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.why.question import why
 from support.commands.cli_world import Ganger
 from support.objects.job_objects import NODE, batch_job, pod
@@ -29,7 +29,7 @@ def member(name, phase="Running", *, by=None, minimum=2):
 
 @pytest.fixture
 def world(sqlite_store):
-    world = StagedFailures(EventLog(sqlite_store, "real"), 2).world
+    world = StagedFailures(LogReader(sqlite_store, "real"), 2).world
     world.add_gang("g", 2)
     world.settle()
     return world

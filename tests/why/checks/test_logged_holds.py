@@ -22,7 +22,7 @@ from ganger.interpreting.describing.difference import diff_states
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import open_store
 from ganger.store.files.importing import import_log
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.testing.manifests import pod
 from ganger.trial.trial import Trial
 from ganger.why.question import why
@@ -39,7 +39,7 @@ BIG = "PodGroup/default/big"
 @pytest.fixture
 def stored(sqlite_store):
     streams = iter("abcd")
-    return lambda memory: in_log(memory, EventLog(sqlite_store, next(streams)))
+    return lambda memory: in_log(memory, LogReader(sqlite_store, next(streams)))
 
 
 def ask(cluster, subject, **how):

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from ganger.advising.unread_objects import deleted_nodes_with_pods
 from ganger.domain.kube.phrase import Ref
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.testing.manifests import node, pod
 from ganger.why.question import why_job
 from ganger.why.waiting.overview import unstarted_jobs
@@ -24,7 +24,7 @@ def tainted(key):
 
 @pytest.mark.parametrize("code", ["nodeNotReady", "nodeGone"])
 def test_a_gang_with_a_member_on_a_lost_node_has_not_started(sqlite_store, code):
-    staged = StagedFailures(EventLog(sqlite_store, "real"), 2).submit("red/train", 2).run(10)
+    staged = StagedFailures(LogReader(sqlite_store, "real"), 2).submit("red/train", 2).run(10)
     world = staged.world
     if code == "nodeGone":
         world.server.remove("Node", "n1")
@@ -40,7 +40,7 @@ def test_a_gang_with_a_member_on_a_lost_node_has_not_started(sqlite_store, code)
 
 
 def test_a_member_on_a_deleted_node_counts_as_one_lost_member(sqlite_store):
-    staged = StagedFailures(EventLog(sqlite_store, "real"), 3).submit("red/train", 2).run(10)
+    staged = StagedFailures(LogReader(sqlite_store, "real"), 3).submit("red/train", 2).run(10)
     staged.world.server.remove("Node", "n1")
     staged.world.settle()
     told = why_job(staged.world.cluster, Ref.parse("Job/red/train"))

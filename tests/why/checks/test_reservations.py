@@ -19,7 +19,7 @@ from ganger.explaining.map_of_nodes import build_node_map
 from ganger.interpreting.describing.event_summaries import summarize_event
 from ganger.interpreting.describing.queue_listing import list_queue
 from ganger.schedule.status_reporter import NewReservations
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.testing.manifests import group, pod
 from ganger.why.checks.runner import headline_text_for
 from ganger.why.question import why, why_job
@@ -36,7 +36,7 @@ def ask(sqlite_store):
 
     def ask(memory, subject, **how):
         kind, name = subject.split("/")
-        cluster = in_log(memory, EventLog(sqlite_store, next(streams)))
+        cluster = in_log(memory, LogReader(sqlite_store, next(streams)))
         return why(cluster, kind_named(kind), f"default/{name}", **how)
 
     return ask
@@ -66,7 +66,7 @@ def test_why_names_the_gang_whose_reserved_nodes_block_a_job(ask, sqlite_store):
     assert told.shapes[0].resources[0].free_in_cluster == "0"
     assert "the whole cluster has 0 free" in told.proof_by
     assert {"addNodes", "raisePriority"} <= {each.kind for each in told.would_help if each.proved}
-    stored = in_log(cluster, EventLog(sqlite_store, "events"))
+    stored = in_log(cluster, LogReader(sqlite_store, "events"))
     assert (
         headline_text_for(stored, "Pod/default/small", cluster.now)
         == told.findings[0].text.partition("; ")[2]
@@ -128,7 +128,7 @@ def test_finding_and_event_name_the_deployment_that_capacity_is_reserved_for(ask
 def test_future_pod_of_deployment_fits_on_the_capacity_reserved_for_it(sqlite_store):
     spec = {"replicas": 1, "template": {"spec": pod("web", gpu=8)["spec"]}}
     cluster = observe(GpuCluster(*nodes(1)), "Deployment", spec).submit(replica("old")).end("old")
-    told = why_job(in_log(cluster, EventLog(sqlite_store, "a")), Ref.parse("Deployment/default/web"))
+    told = why_job(in_log(cluster, LogReader(sqlite_store, "a")), Ref.parse("Deployment/default/web"))
     assert texts(told)["room"].endswith("1 Pod fits on n0")
 
 
@@ -214,7 +214,7 @@ def test_remedy_for_a_pod_group_being_deleted_is_not_marked_tested(ask):
 
 
 def test_reservation_findings_name_the_owning_jobs_under_ganger_schedule(sqlite_store):
-    world = BindingWorld(EventLog(sqlite_store, "real"), {"a": 1, "b": 1})
+    world = BindingWorld(LogReader(sqlite_store, "real"), {"a": 1, "b": 1})
     world.commit([ev.SchedulerConfigured(gpu=GpuPolicy(hold_after_us=0, hold_factor_millionths=0))])
     for name, size in (("old", 1), ("big", 2), ("small", 1)):
         owner = {"apiVersion": "batch/v1", "kind": "Job", "name": name, "uid": name, "controller": True}

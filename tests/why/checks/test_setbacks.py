@@ -16,7 +16,7 @@ from ganger.domain.state.gpu.minimum import TASK_LABEL
 from ganger.domain.state.stored_manifests import TASK_MINIMUMS
 from ganger.explaining.map_of_nodes import build_node_map
 from ganger.interpreting.describing.setbacks import describe_rejection_or_pause
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.testing.manifests import group, node, pod
 from ganger.why.question import why, why_job
 from support.failing_cluster.kubelets import Fault
@@ -32,14 +32,14 @@ from support.running.staged_failures import StagedFailures
 
 @pytest.fixture
 def staged(sqlite_store):
-    return lambda count, **policy: StagedFailures(EventLog(sqlite_store, "real"), count, **policy)
+    return lambda count, **policy: StagedFailures(LogReader(sqlite_store, "real"), count, **policy)
 
 
 @pytest.fixture
 def simulated(sqlite_store):
     def ask(memory, subject, level=1):
         kind, name = subject.split("/")
-        cluster = in_log(memory, EventLog(sqlite_store, "simulated"))
+        cluster = in_log(memory, LogReader(sqlite_store, "simulated"))
         return assert_short(
             why(cluster, kind_named(kind), f"default/{name}", level=level, budget=SearchBudget(200))
         )
@@ -408,7 +408,7 @@ def test_preemption_pause_is_read_from_event_until_it_expires(until, code):
 @pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize("seed", [3, 5, 6])
 def test_no_waiting_job_of_failing_cluster_is_reported_as_fitting(sqlite_store, seed):
-    run, asked_at, codes = Run(seed, EventLog(sqlite_store, "failing")), {}, set()
+    run, asked_at, codes = Run(seed, LogReader(sqlite_store, "failing")), {}, set()
     world = run.world
     while (now := run.objects.now) < VIRTUAL_START_US + DAY // 2:
         run._step()

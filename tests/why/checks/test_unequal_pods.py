@@ -3,7 +3,7 @@
 from itertools import combinations_with_replacement, product
 
 from ganger.domain.kube.kinds import POD_GROUP
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.testing.manifests import group, pod
 from ganger.why.question import why
 from support.objects.gpu_cluster import GpuCluster, nodes
@@ -22,7 +22,7 @@ def test_why_calls_gang_infeasible_only_if_brute_force_finds_no_placement(sqlite
         members = [pod(f"g-{n}", gpu=size, group="g") for n, size in enumerate(sizes)]
         cluster = GpuCluster(*nodes(2), policy="kube-scheduler").submit([group("g", len(sizes)), *members])
         if not cluster.nodes_of("g"):
-            told = why(in_log(cluster, EventLog(sqlite_store, f"s{number}")), POD_GROUP, "default/g")
+            told = why(in_log(cluster, LogReader(sqlite_store, f"s{number}")), POD_GROUP, "default/g")
             assert (told.proof != "infeasible") is fits_two_nodes(sizes), sizes
             if fits_two_nodes(sizes):
                 missed += 1

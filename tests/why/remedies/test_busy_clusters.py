@@ -15,7 +15,7 @@ from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.store.engine import open_store
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.testing.manifests import configuration
 from ganger.why.case.case import Case
 from ganger.why.question import findings_with_remedies, why, why_job
@@ -70,7 +70,7 @@ def test_add_nodes_remedy_starts_job_or_a_rival_when_ganger_schedules(number, po
 
 def test_the_pods_of_another_scheduler_are_rivals_where_ganger_schedules(tmp_path):
     with closing(open_new_store(tmp_path / "log.db")) as store:
-        world = BindingWorld(EventLog(store, "scheduled"), {"a": 1})
+        world = BindingWorld(LogReader(store, "scheduled"), {"a": 1})
         for name, scheduler in (("running", "ganger"), ("wanted", "ganger"), ("other", "default-scheduler")):
             world.add_pod(name, {"schedulerName": scheduler})
             world.run()

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.phrase import Ref
 from ganger.history.lookup.jobs import all_jobs
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.why.question import why_job
 from support.objects.build import node, pod
 from support.paths import DATA
@@ -101,7 +101,7 @@ def test_remedy_for_preempted_job_waits_for_preemptor_and_stops_no_job():
 
 
 def test_listed_objects_and_scheduler_store_give_same_remedies(sqlite_store):
-    world = BindingWorld(EventLog(sqlite_store, "real"), {"a": 2, "b": 1})
+    world = BindingWorld(LogReader(sqlite_store, "real"), {"a": 2, "b": 1})
     for name, size in (("old", 2), ("train", 3)):
         world.add_gang(name, size)
         world.run()

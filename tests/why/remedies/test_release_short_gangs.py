@@ -8,7 +8,7 @@ from ganger.domain.events import SchedulerConfigured
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.why.question import why
 from support.real_cluster.cluster import gang_labels
 from support.running.binding_world import BindingWorld
@@ -31,7 +31,7 @@ def ask(sqlite_store):
     """Ask about a gang that needs `size` of two nodes, after the gang on these nodes has lost a member."""
 
     def ask(policy, *, size=2, priority=0, loses_member=True, is_busy=False):
-        world = BindingWorld(EventLog(sqlite_store, "real"), {"n0": 1, "n1": 1})
+        world = BindingWorld(LogReader(sqlite_store, "real"), {"n0": 1, "n1": 1})
         world.commit([SchedulerConfigured(scheduler_names=("ganger",), gpu=policy)])
         add_gang(world, "short", 2)
         if loses_member:

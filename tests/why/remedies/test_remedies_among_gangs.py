@@ -14,7 +14,7 @@ from ganger.counterfactuals.trials import minimal_subset, smallest_sufficient_nu
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.interpreting.findings.edits import ChangeObject, DeleteObject, PutObject
 from ganger.store.engine import open_store
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.trial.trial import Trial
 from support.objects.build import group, node, pod
 from support.questions.remedies import changes_on
@@ -202,7 +202,7 @@ def test_delete_remedy_finds_75_victims_within_four_trials(store, monkeypatch):
 
 
 def test_label_gang_gets_priority_remedy_when_ganger_schedules(store):
-    world = BindingWorld(EventLog(store, "scheduled"), {"a": 1, "b": 1})
+    world = BindingWorld(LogReader(store, "scheduled"), {"a": 1, "b": 1})
     for name in ("running", "wanted"):
         world.add_gang(name, 2)
         world.run()

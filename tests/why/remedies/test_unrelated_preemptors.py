@@ -4,7 +4,7 @@ import pytest
 
 from ganger.counterfactuals.search_budget import SearchBudget
 from ganger.domain.events import SchedulerConfigured
-from ganger.store.log import EventLog
+from ganger.store.log_reader import LogReader
 from ganger.testing.manifests import node, pod
 from ganger.trial.trial import Trial
 from ganger.why.remedies.job_search import try_preempt_others
@@ -33,7 +33,7 @@ def flag_for(sqlite_store):
     """The remedy for a job in pool b, while a job of a higher priority waits for the flag in pool a."""
 
     def remedy(in_the_way, *, is_ending=False):
-        world = BindingWorld(EventLog(sqlite_store, "real"), {}, evicts_others=False)
+        world = BindingWorld(LogReader(sqlite_store, "real"), {}, evicts_others=False)
         world.commit([SchedulerConfigured(scheduler_names=("ganger",))])
         for each in (in_pool("a"), in_pool("b"), running("far", "a"), in_the_way):
             world.server.put(each)
