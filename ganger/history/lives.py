@@ -74,7 +74,8 @@ def split_history_by_uid(
             and _subject_of(payload) == subject
         ):
             life.deletion, life.uid = stored, payload.uid
-        if is_simulated_job and _removes_last_member(members, payload):
+        is_missing_group = life.uid is None and subject.startswith(f"{POD_GROUP.name}/")
+        if _removes_last_member(members, payload) and (is_simulated_job or is_missing_group):
             life.deletion = stored
         life.events.append(stored)
     return [life for life in lives if life.events]

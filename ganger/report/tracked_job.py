@@ -7,8 +7,9 @@ it can.
 """
 
 from bisect import bisect_right
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from copy import copy
+from itertools import product
 from typing import Final
 
 import msgspec
@@ -419,8 +420,8 @@ class TrackedJob(JobAccount[TrackedPart], kw_only=True):
                 accounts.record_if_preempted(pod)
         if accounts.wants:
             accounts.waiting.append(GpuPeriod(accounts.wants_since or 0, None, accounts.wants))
-        waiting = (GpuPeriod(max(each.begin, life.created), each.end, each.gpus) for each in accounts.waiting)
         whole = self.whole_life(stops)
+        periods = self.periods_in(whole)
         kind, namespace, name = self.subject.split("/", 2)
         return JobRow(
             *(self.id, kind, namespace, name, queue, self.gpus),
@@ -428,7 +429,7 @@ class TrackedJob(JobAccount[TrackedPart], kw_only=True):
             preempted=tuple(sorted(accounts.preempted)),
             allocated=tuple(accounts.allocated),
             lost=tuple(accounts.lost),
-            waiting=tuple(each for each in waiting if each.end is None or each.begin < each.end),
+            waiting=tuple(_while_it_wants_pods(accounts.waiting, periods)),
             needs=self.needs,
             stage=self._stage_in(whole.periods[-1]),
             serves=self.serves,
@@ -436,10 +437,23 @@ class TrackedJob(JobAccount[TrackedPart], kw_only=True):
             labels={**of_namespace, **self.namespace_labels, **self.labels},
             unknown=accounts.unknown,
             missing_past=self.missing_past,
-            periods=tuple(self.periods_in(whole)),
+            periods=tuple(periods),
         )
 
     def _stage_in(self, present: SteadyPeriod) -> JobState:
         if present.ending is not None or self.life.ended is not None:
             return JobState.ENDED
         return _STAGES.get(present.activity, JobState.QUEUED if self._is_held else JobState.SCHEDULING)
+
+
+def _while_it_wants_pods(lacks: Iterable[GpuPeriod], periods: Sequence[JobPeriod]) -> Iterator[GpuPeriod]:
+    """Yield the parts of `lacks` in which the job had begun, and had neither ended nor was taken down."""
+    edges: list[int] = []  # where such a time begins, and where it ends, in turn
+    for period in periods:
+        if (period.ending is None and not period.is_teardown) == (len(edges) % 2 == 0):
+            edges.append(period.since)
+    spans = list(zip(edges[::2], [*edges[1::2], LATEST], strict=False))
+    for lack, (since, until) in product(lacks, spans):
+        begin, end = max(lack.begin, since), min(LATEST if lack.end is None else lack.end, until)
+        if begin < end:
+            yield GpuPeriod(begin, None if end == LATEST else end, lack.gpus)

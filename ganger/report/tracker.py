@@ -39,7 +39,7 @@ from ganger.report.tracked_pods import TrackedPods
 from ganger.report.tracked_signs import TrackedSigns, may_bring_signs
 from ganger.worker.cluster_view import ClusterView
 
-FORMAT: Final = 21
+FORMAT: Final = 22
 """The version of the rows and of the result of `serialize_checkpoint`.
 
 Raise it when the same log gives others.

@@ -38,7 +38,7 @@ def test_the_state_of_a_job_is_that_of_its_last_period(ganger):
         "audit": "suspended",
         "notebook": "suspended",
         "huge": "waiting",
-        "eval-nhbkv": "not running",
+        "eval-nhbkv": "waiting again",
         "steady": "started",
         "sweep": "ended",
         "wide": "never started",

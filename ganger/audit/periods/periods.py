@@ -189,9 +189,8 @@ class JobOutline:
             periods += self._cut(period, parts[index]) if index in parts else [period]
         end = None if self._end is None else Moment(self._end.position, self._end.since)
         state = (self._end and self._end.ending) or self._life.state
+        periods = _without_unknown_waits(periods, self._life.known_since)
         job = JobPeriods(state, periods, self.excerpt.end_time, end, self._life.known_since)
-        for period in (each for each in periods if each.since < job.known_since):
-            period.doubt = Doubt.PRUNED
         if periods:
             for rejection in self.rejections:
                 job.period_at(rejection.position, rejection.at).rejections.append(rejection)
@@ -328,6 +327,18 @@ class JobOutline:
         for period, following in pairwise(periods):
             period.until = following.since
         return periods
+
+
+def _without_unknown_waits(periods: list[Period], known_since: int) -> list[Period]:
+    """Leave out the waits before a prune, in which the job may have run with Pods that the log has lost."""
+    first = 0
+    for index, period in enumerate(periods):
+        if period.since < known_since:
+            period.doubt = Doubt.PRUNED
+            if period.activity is PeriodActivity.WAITING:
+                period.since = min(known_since, period.until or LATEST)
+                first = index + (period.since == period.until and period is not periods[-1])
+    return periods[first:]
 
 
 def _lacks_quota(cause: Finding) -> bool:

@@ -15,8 +15,8 @@ _NOTES: Final = {
     Doubt.MANY_WAITS: f"Only the last {MAX_EXAMINED_WAITS} waits were examined. Set `until` to see others.",
     Doubt.UNFOLLOWED: "The events of other jobs during a wait were too many to follow, or damaged.",
     Doubt.NOT_LOGGED: "The log covers only a part of a wait, and its cause is that of this part.",
-    Doubt.PRUNED: "What the job did before the log begins is unknown, and counts in no total. The periods of "
-    "that time rest only on the Pods that it had then.",
+    Doubt.PRUNED: "What the job did before the log begins is unknown, and counts in no total. Its waits of "
+    "that time are left out, and its runs rest only on the Pods that it still had.",
 }
 
 

@@ -64,7 +64,7 @@ def summarize_life(job: JobPeriods, life: JobLife, *, known_since: int | None = 
     if suspended >= SECOND and job.state is not LifeState.SUSPENDED:
         yield f"It was suspended for {format_two_units(suspended)}"
     if known_since is not None:
-        yield f"The log does not cover its first {format_two_units(known_since - job.periods[0].since)}"
+        yield f"The log does not cover its first {format_two_units(known_since - life.periods[0].since)}"
 
 
 class _Part(NamedTuple):

@@ -134,4 +134,6 @@ def _job_state(job: ReportGroup) -> str:
         return "suspended"
     if job.state is LifeState.RUNNING:
         return "started"
-    return "waiting" if job.has_started is False else "not running"
+    if job.state is LifeState.WAITING:
+        return "waiting again" if job.has_started else "waiting"
+    return "not running"

@@ -1,6 +1,6 @@
 """Whether a group has succeeded, where only its life shows that, and not the Pods that it has now."""
 
-from ganger.domain.kube.wording import count_noun
+from ganger.domain.kube.wording import by_count, count_noun
 from ganger.domain.objects import Group
 from ganger.history.group_endings import state_from_life
 from ganger.interpreting.workloads.lives.ending import LifeState
@@ -30,5 +30,7 @@ def _state_if_pods_do_not_tell(case: Case) -> LifeState | None:
 def describe_success(case: Case) -> str:
     late = len(case.job.pending)
     return "it has succeeded" + (
-        f"; {count_noun(late, 'Pod')} came later, and cannot run alone" if late else ""
+        f"; {count_noun(late, 'Pod')} {by_count(late, 'is', 'are')} left, and cannot run alone"
+        if late
+        else ""
     )

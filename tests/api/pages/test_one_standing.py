@@ -113,8 +113,7 @@ def test_every_answer_has_the_state_of_the_life(api, happens, state):
     assert waits or "waiting, since" not in text
     (row,) = build_projection(cluster).jobs
     assert row.state == state
-    has_pending_pod = waits or happens is has_spare_pod
-    assert row.stage is (JobState.SCHEDULING if has_pending_pod else JobState.ENDED)
+    assert row.stage is (JobState.SCHEDULING if waits else JobState.ENDED)
 
 
 def test_the_table_calls_only_a_gang_with_its_minimum_scheduled(api):
