@@ -46,7 +46,10 @@ _OBJECTS_PER_EVENT: Final = 2_000
 
 _SAMPLE_INTERVALS: Final = 240
 _NO_LOSS: Final = (0, 0, 0)
-_ACTIVITIES: Final = (("waits", PeriodActivity.WAITING), ("runs", PeriodActivity.RUNNING))
+_ACTIVITIES: Final[tuple[tuple[Literal["waits", "runs"], PeriodActivity], ...]] = (
+    ("waits", PeriodActivity.WAITING),
+    ("runs", PeriodActivity.RUNNING),
+)
 
 
 class JobPeriod(WhatIfPart, frozen=True, kw_only=True):

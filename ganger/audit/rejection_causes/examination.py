@@ -15,6 +15,7 @@ from ganger.audit.periods.sweep import BURST_US, Sweep
 from ganger.audit.periods.waits import Wait
 from ganger.audit.wait_causes import WaitsOfJobs
 from ganger.domain.kube.phrase import Ref
+from ganger.domain.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.history.logged_rejections import LoggedRejection
 from ganger.history.lookup.jobs import top_owner_of
@@ -140,5 +141,6 @@ def _owners_in(cluster: ClusterView, state: State, gang: Ref) -> Owners:
 def _created_job_of(case: Case) -> Ref | None:
     """Return the job just below the top owner."""
     ownership = ownership_index_for(case.state, OwnerLookup.for_cluster(case.cluster), case.ref.namespace)
-    nodes = (ownership.node_of.get(each.subject) for each in (*case.job.groups, *case.job.pods))
+    members: list[Group | Pod] = [*case.job.groups, *case.job.pods]
+    nodes = (ownership.node_of.get(each.subject) for each in members)
     return next((node.owner_chain[-2].ref for node in nodes if node and node.parent), None)
