@@ -309,10 +309,13 @@ def _find_victims(
         yield from stuck.at_end()
     rows = _read_rows(end, since, search)
     past = search.past.results_for(end.cluster.log)
+    deleted = {}
     if rows is not None:
         yield from stopped_jobs(period, rows, operations, search, past)
         with left_out_if_unreadable():
-            yield from deleted_jobs(period, rows, operations, search)
+            for victim in deleted_jobs(period, rows, operations, search):
+                deleted[victim.job] = _blamed_changes(victim)
+                yield victim
     if are_rows_quick:
         yield from stuck.at_end()
     if rows is None:
@@ -322,9 +325,16 @@ def _find_victims(
     recent = filter(period.has_change_of, operations)
     search.admission_doubts = admission_doubts(recent, runs.with_trimmed_pods)
     yield from _next_runs(period, runs, search)
-    yield from stuck.earlier(rows, past)
+    # Just before its deletion, a job cannot start for the same reason.
+    for victim in stuck.earlier(rows, past):
+        if _blamed_changes(victim).isdisjoint(deleted.get(victim.job, ())):
+            yield victim
     if any(each.taken_back is None for each in operations):
         yield from delayed_jobs(period, stuck.waiting, search)
+
+
+def _blamed_changes(victim: Victim) -> set[Hashable]:
+    return {_account_key(change) for operation in victim.operations for change in operation.changes}
 
 
 def _read_rows(end: Case, since: int, search: HarmSearch) -> list[JobRow] | None:

@@ -368,7 +368,13 @@ class PostgreSQL:
         else:
             parameters = (*_head_update_sql_parameters(rows), *_notify_sql_parameters(rows))
             moved = bool(connection.exec_driver_sql(_MOVE_AND_NOTIFY, parameters).all())
-            _copy_rows(connection, rows)
+            try:
+                _copy_rows(connection, rows)
+            except psycopg.OperationalError as error:
+                if error.sqlstate is not None:
+                    raise
+                connection.invalidate()  # SQLAlchemy has not seen it break, and could not roll it back
+                raise errors.ConnectionLost(f"the connection to the store was lost ({error})") from error
             add_requirements(connection, rows.requirements)
         if not moved:
             raise errors.StoreError(f"the store refused the events of cluster {rows.stream!r}")

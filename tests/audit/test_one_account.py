@@ -95,3 +95,10 @@ def test_a_run_whose_pods_were_pruned_is_not_told_as_a_wait(tmp_path):
     store.close()
     with ganger.open(tmp_path / "log.db") as opened:
         assert seconds_in_periods(opened) == opened.story("podgroup/g").life.waited_seconds == 1800
+
+
+def test_why_still_explains_spare_pods_that_could_run():
+    spares = [member(number, nodeSelector={"no": "node"}) for number in (2, 3)]
+    cluster = gang(member(0, 600), member(1, 600), *spares).run(7200)
+    assert cluster.story("podgroup/g").life.state == "succeeded"
+    assert cluster.why("podgroup/g").findings[0].code.startswith("scheduling.")

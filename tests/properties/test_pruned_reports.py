@@ -230,7 +230,8 @@ def test_a_rebuilt_cache_of_a_real_record_has_the_same_jobs_and_nothing_false(sq
             gpus, created, state = line.split()[3:6]
             assert gpus.startswith("~") or job.exact_gpus == true.exact_gpus
             assert created.startswith("~") or created == true.created
-            assert (state in ("waiting", "never")) == bool(job.not_started)
+            says_not_started = state in ("waiting", "never") and "waiting again" not in line
+            assert state == "suspended" or says_not_started == bool(job.not_started)
 
 
 class Killed(BaseException):

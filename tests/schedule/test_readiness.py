@@ -65,7 +65,7 @@ def test_leader_fault_fails_readyz_and_its_start_and_end_are_logged_once(
         port, server, full = metrics_client(leader), world.server, raising(StoreFull("the disk is full"))
         faults = [
             ("binding", "pods/binding", server, "missing_rights", {"create pods/binding"}),
-            ("store", "the disk is full", leader.cluster.log, "append_all", full),
+            ("store", "the disk is full", leader.cluster.log, "transaction", full),
             ("store", "the disk is full", leader.cluster.log.store, "write_transaction", full),
             ("name", "no leases today", server, "_lease", lambda *_: (500, {"message": "no leases today"})),
             ("name", "not in the role", server, "_lease", lambda *_: (403, {"message": "not in the role"})),

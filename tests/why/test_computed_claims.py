@@ -75,7 +75,7 @@ def test_only_its_own_evictions_count_as_its_preemption(policy, ended_by):
 
 def test_finished_members_are_named_beside_those_that_are_left():
     cluster = GpuCluster(*nodes(2), policy="kube-scheduler").submit(job("train", 1, 2))
-    cluster.end("train-0", "Succeeded").end("train-1", "Succeeded").submit([pod("train-2", group="train")])
+    cluster.end("train-0", "Succeeded").end("train-1", "Failed").submit([pod("train-2", group="train")])
 
     told = cluster.why("podgroup/train")
 

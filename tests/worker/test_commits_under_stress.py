@@ -15,9 +15,9 @@ from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.state.state import State
 from ganger.store.errors import ConnectionLost, RolledBack, StoreLocked
 from ganger.worker import folded_log
-from ganger.worker.cluster_view import ClusterView
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_view import ClusterView
 from ganger.worker.cycle_worker import SERVER_LIMITS, Worker
 from ganger.worker.requests import RequestBatcher
 from support.objects.build import node, pod

@@ -134,6 +134,6 @@ def _job_state(job: ReportGroup) -> str:
         return "suspended"
     if job.state is LifeState.RUNNING:
         return "started"
-    if job.state is LifeState.WAITING:
+    if job.state is LifeState.WAITING and job.has_started is not None:
         return "waiting again" if job.has_started else "waiting"
     return "not running"

@@ -85,8 +85,16 @@ def _was_evicted_by_kueue(case: Case) -> bool:
 
 
 def _was_resumed(case: Case) -> bool:
-    manifests = (part.manifest for part in case.job.parts if part.manifest)
-    return any(condition_of(each, "Suspended").get("status") == "False" for each in manifests)
+    return any(_says_resumed(part.manifest) for part in case.job.parts)
+
+
+def _says_resumed(manifest: object) -> bool:
+    match manifest:  # the status of a custom kind can have any shape
+        case {"status": {"conditions": list(conditions)}}:
+            found = (each for each in conditions if isinstance(each, dict))
+            return any((each.get("type"), each.get("status")) == ("Suspended", "False") for each in found)
+        case _:
+            return False
 
 
 def may_have_run(case: Case) -> bool:

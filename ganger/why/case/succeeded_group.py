@@ -8,8 +8,13 @@ from ganger.why.case.case import Case
 
 
 def has_succeeded_earlier(case: Case) -> bool:
-    """Whether the group's life ends in a success, after which Pods were deleted or created."""
-    return case.cached(_state_if_pods_do_not_tell) is LifeState.SUCCEEDED
+    """Whether the group's life ends in a success, after which Pods were deleted or created.
+
+    Spare Pods that are enough to be scheduled get an explanation of their own, although the job has ended.
+    """
+    group = case.record
+    has_spares = isinstance(group, Group) and len(case.job.pending) >= max(group.min_count, 1)
+    return not has_spares and case.cached(_state_if_pods_do_not_tell) is LifeState.SUCCEEDED
 
 
 def waits_for_lost_pods(case: Case) -> bool:

@@ -192,7 +192,7 @@ def test_why_route_finds_a_job_only_in_the_requested_namespace(store, tmp_path):
     file.write_text("\n".join(map(json.dumps, added(NODE, batch_job(suspend=True)))))
     with open_file_source(file, file.name, ReadTally()) as source:
         write_sources_to_log(api.served.requests.cluster, api.clock, [source])
-    for query in ("", f"?at={api.served.cluster.position}"):
+    for query in ("", f"?at={api.served.log.head().position}"):
         told = api.get(f"/ganger/v1/namespaces/team/jobs/train/why{query}")
         assert (told["started"], told["findings"][0]["code"]) == (False, "controller.suspended")
     code, _, message = api.refused("GET", "/ganger/v1/namespaces/other/jobs/train/why")
