@@ -5,6 +5,7 @@ note what their events do. A row is closed when its job has no member left, or h
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from hashlib import sha256
 from itertools import filterfalse, takewhile
 from typing import Any, Final
 
@@ -109,6 +110,8 @@ class JobTracker:
         self._counts_stops = counts_stops
         self._rows_before_span: dict[tuple[str, str], RowBeforeSpan] = {}
         """By subject and uid, the rows that open jobs had before an unreadable span."""
+        self._open_rows: dict[bytes, JobRow] = {}
+        """The last rows of the open jobs, by `_digest_of_inputs`. A server asks for them at every scrape."""
         if saved is None and state.position:
             kept.begins = state.at
             self._load_initial_state(cluster, is_wanted)
@@ -133,7 +136,9 @@ class JobTracker:
         for job in copies:
             if job.id in self._kept.open.unsettled:
                 job.recompute_stage_and_demand(self.follower.seen.at)
-        return list(map(self._build_row, copies))
+        jobs, known = {self._digest_of_inputs(job): job for job in copies}, self._open_rows
+        self._open_rows = {digest: known.get(digest) or self._build_row(job) for digest, job in jobs.items()}
+        return list(self._open_rows.values())
 
     def take_over_from(self, earlier: JobTracker) -> None:
         """Continue the rows of a tracker that damage has stopped. This tracker must be new.
@@ -162,17 +167,18 @@ class JobTracker:
     def serialize_checkpoint(self) -> bytes:
         return msgspec.json.encode(self._kept)
 
+    def _digest_of_inputs(self, job: TrackedJob) -> bytes:
+        """Return a digest of all that the job's row follows from."""
+        surroundings = self._queue_of(job), self._namespace_labels(job), self.follower.seen.slack
+        return sha256(msgspec.json.encode((job, surroundings, self._kept.begins))).digest()
+
     def _build_row(self, job: TrackedJob) -> JobRow:
         row = self._build_own_row(job)
         earlier = self._rows_before_span.get((job.subject, job.uid))
         return row if earlier is None else earlier.joined_with(row)
 
     def _build_own_row(self, job: TrackedJob) -> JobRow:
-        state, queue, namespace = self.state, job.queue, job.subject.split("/")[1]
-        if not queue and job.local_queue:
-            key = f"{namespace}/{job.local_queue}"
-            if (found := state.read_objects.get(LOCAL_QUEUE.name, {}).get(key)) is not None:
-                queue = found.manifest.get("spec", {}).get("clusterQueue", "")
+        state, queue = self.state, self._queue_of(job)
         if not self._counts_stops:
             return job.build_row(queue, self._namespace_labels(job), ())
         job.infer_start_from_status()
@@ -184,6 +190,14 @@ class JobTracker:
         if job.missing_past is None and job.may_have_run_unseen(self._kept.begins if is_watched else LATEST):
             row = replace(row, missing_past=MissingPast(job.over or state.at, may_have_run=True))
         return with_stops(row, job, stops, cut or 0)
+
+    def _queue_of(self, job: TrackedJob) -> str:
+        if job.queue or not job.local_queue:
+            return job.queue
+        namespace = job.subject.split("/")[1]
+        found = self.state.read_objects.get(LOCAL_QUEUE.name, {}).get(f"{namespace}/{job.local_queue}")
+        queue: str = "" if found is None else found.manifest.get("spec", {}).get("clusterQueue", "")
+        return queue
 
     def _namespace_labels(self, job: TrackedJob) -> Mapping[str, str]:
         return self.state.nodes.pods_on_nodes.namespaces.get(job.subject.split("/")[1], {})

@@ -346,3 +346,14 @@ def test_waiting_pod_is_recounted_when_the_configuration_names_its_resource_as_a
     named = ev.SchedulerConfigured(gpu=GpuPolicy(gpu_resources=("nvidia.com/h100",)))
     (row,), _ = track_jobs([ev.Event(1, BEGIN, created), ev.Event(2, BEGIN + SECOND, named)])
     assert gpu_seconds(row.waiting, BEGIN + 11 * SECOND) == 40
+
+
+def test_rows_that_a_tracker_remembers_are_those_of_a_restored_tracker():
+    tracker, earlier, remembered = JobTracker(None, State()), [], 0
+    for event in day():
+        tracker.fold_events([event])
+        rows = tracker.rows_of_open_jobs()
+        assert rows == JobTracker(None, tracker.state, tracker.serialize_checkpoint()).rows_of_open_jobs()
+        remembered += len(set(map(id, rows)) & set(map(id, earlier)))
+        earlier = rows
+    assert remembered
