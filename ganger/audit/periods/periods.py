@@ -93,6 +93,8 @@ class JobPeriods(NamedTuple):
     end: Moment | None = None
     known_since: int = 0
     """Totals count from this time on."""
+    has_unknown_past: bool = False
+    """Whether the job is older than `known_since`. All its periods of that time may be left out."""
 
     def length(self, period: Period) -> int:
         return max((self.now if period.until is None else period.until) - period.since, 0)
@@ -189,8 +191,10 @@ class JobOutline:
             periods += self._cut(period, parts[index]) if index in parts else [period]
         end = None if self._end is None else Moment(self._end.position, self._end.since)
         state = (self._end and self._end.ending) or self._life.state
-        periods = _without_unknown_waits(periods, self._life.known_since)
-        job = JobPeriods(state, periods, self.excerpt.end_time, end, self._life.known_since)
+        known_since = self._life.known_since
+        has_unknown_past = any(each.since < known_since for each in periods)
+        periods = _without_unknown_waits(periods, known_since)
+        job = JobPeriods(state, periods, self.excerpt.end_time, end, known_since, has_unknown_past)
         if periods:
             for rejection in self.rejections:
                 job.period_at(rejection.position, rejection.at).rejections.append(rejection)

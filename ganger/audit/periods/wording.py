@@ -22,6 +22,8 @@ _NOTES: Final = {
 
 def render_life(job: JobPeriods, audience: Audience) -> Life:
     doubts = {each.doubt for each in job.periods}
+    if job.has_unknown_past:
+        doubts.add(Doubt.PRUNED)
     return Life(
         state=job.state,
         waited_seconds=job.length_of(PeriodActivity.WAITING) // SECOND,
