@@ -85,16 +85,7 @@ def _was_evicted_by_kueue(case: Case) -> bool:
 
 
 def _was_resumed(case: Case) -> bool:
-    return any(_says_resumed(part.manifest) for part in case.job.parts)
-
-
-def _says_resumed(manifest: object) -> bool:
-    match manifest:  # the status of a custom kind can have any shape
-        case {"status": {"conditions": list(conditions)}}:
-            found = (each for each in conditions if isinstance(each, dict))
-            return any((each.get("type"), each.get("status")) == ("Suspended", "False") for each in found)
-        case _:
-            return False
+    return any(condition_of(part.manifest, "Suspended").get("status") == "False" for part in case.job.parts)
 
 
 def may_have_run(case: Case) -> bool:

@@ -45,9 +45,14 @@ def _is_pending_elastic_slice(workload: Mapping[str, Any]) -> bool:
     return REPLACED_SLICE in annotations and not (workload.get("status") or {}).get("admission")
 
 
-def condition_of(workload: Mapping[str, Any], name: str) -> dict[str, Any]:
-    conditions = (workload.get("status") or {}).get("conditions") or ()
-    return next((each for each in conditions if each.get("type") == name), {})
+def condition_of(manifest: object, name: str) -> dict[str, Any]:
+    """Return a condition of an object; empty if it has none. A custom kind's status can have any shape."""
+    match manifest:
+        case {"status": {"conditions": [*conditions]}}:
+            readable = (each for each in conditions if isinstance(each, dict))
+            return next((each for each in readable if each.get("type") == name), {})
+        case _:
+            return {}
 
 
 def is_workload_admitted(case: Case) -> bool:
