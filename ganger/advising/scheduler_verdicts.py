@@ -110,18 +110,6 @@ def is_declared_by_labels(cluster: HasManifests, group: Group) -> bool:
     return isinstance(system, PodLabelGangAdapter)
 
 
-def verdicts_about_group(cluster: ClusterView, state: State, group: Group) -> Iterator[VerdictObserved]:
-    """Yield all verdicts ever logged for `group` and its members, also deleted ones, newest first."""
-    return (said.words for said in _read_verdicts(cluster, state, _log_subjects_with_verdicts(state, group)))
-
-
-def verdicts_about_pod(
-    cluster: ClusterView, state: State, subject: str, uid: str
-) -> Iterator[VerdictObserved]:
-    """Yield all verdicts ever logged for one Pod, which may be gone, newest first."""
-    return (said.words for said in _read_verdicts(cluster, state, [subject]) if said.words.uid == uid)
-
-
 def _current_refusals(cluster: ClusterView, state: State, record: Pod | Group) -> Iterator[_LoggedVerdict]:
     """Yield the scheduler's refusals that still apply to a Pod or group, newest first.
 
