@@ -89,9 +89,15 @@ class ForExisting(msgspec.Struct, frozen=True):
     is_about_pods: bool = False
 
 
-Part = str | Ref | Private | RefList | ForExisting
+class QuotedText(msgspec.Struct, frozen=True):
+    """The message of another program, or a piece of it. Any word in it can be a name of another namespace."""
+
+    text: str
+
+
+Part = str | Ref | Private | RefList | ForExisting | QuotedText
 Phrase = tuple[Part, ...]
-"""Parts that are joined without a gap. A message of another program is never a part."""
+"""Parts that are joined without a gap."""
 
 
 def always_visible(subject: str) -> bool:
@@ -126,7 +132,7 @@ class Audience(NamedTuple):
     def _render_part(self, part: Part) -> str:
         if isinstance(part, str):
             return part
-        if isinstance(part, ForExisting):
+        if isinstance(part, ForExisting | QuotedText):
             return part.text
         if isinstance(part, Private):
             return part.text if self.sees(part.about.subject) else part.otherwise
