@@ -4,11 +4,12 @@ A package names them in the table `[project.entry-points."ganger.plugins"]` of i
 `NAME = "module:Class"`.
 """
 
+from functools import cache
 from typing import Any, Final
 lazy from importlib.metadata import entry_points
 
 from ganger.domain.errors import PluginError
-lazy from ganger.domain.nodes.plugins.installed import Plugin
+lazy from ganger.domain.nodes.plugins.installed import Plugin, loaded_plugins
 lazy from ganger.domain.nodes.plugins.plugin import NodeFilter
 lazy from ganger.domain.nodes.plugins.score_plugin import NodeScore
 
@@ -30,6 +31,16 @@ def load_installed_plugin(name: str) -> Plugin | None:
         return _instantiate_plugin(entry.load(), name)
     except Exception as error:
         raise PluginError(f"plugin {name} cannot be loaded from {value}: {_describe_error(error)}") from error
+
+
+def modules_of_plugins() -> dict[str, str]:
+    """Return the module of each plugin that this process can use, by the plugin's name. It loads none."""
+    return _modules_of_entry_points() | {each.name: type(each).__module__ for each in loaded_plugins()}
+
+
+@cache
+def _modules_of_entry_points() -> dict[str, str]:
+    return {entry.name: entry.module for entry in entry_points(group=ENTRY_POINT_GROUP)}
 
 
 def _instantiate_plugin(plugin: Any, name: str) -> Plugin:

@@ -38,6 +38,10 @@ def installed(name: str) -> Plugin | None:
     return _INSTALLED.get(name)
 
 
+def loaded_plugins() -> list[Plugin]:
+    return list(_INSTALLED.values())
+
+
 def require_plugin(name: str) -> Plugin:
     """Return the named third-party plugin. Raises PluginError if it is missing or fails to load."""
     plugin = installed(name)
