@@ -38,6 +38,7 @@ FIRST_SCHEMA: Final = "0013"
 SCHEMA_RELEASES: Final[dict[str, Release]] = {
     "0013": Release(0, 6, 0),
     "0014": Release(0, 6, 0),
+    "0015": Release(0, 10, 0),  # the prune of an earlier release would leave the periods of pruned jobs
 }
 """For each migration, the oldest release that still reads, writes, prunes and backs up the store correctly.
 

@@ -6,6 +6,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 from sqlalchemy import Connection, delete, func
 
+from ganger.store.audit_caches import drop_audit_caches
 from ganger.store.chain import LogHead
 from ganger.store.damage import damage_of, find_harm, mark_damage, remember_damage
 from ganger.store.damage_marks import DamageMark, read_mark, write_found_damage, write_harm
@@ -68,6 +69,7 @@ def _replace_mark(log: LogReader, old: DamageMark, new: DamageMark) -> None:
             write_found_damage(connection, log.stream, new.found)
             if not new.is_damaged:
                 _drop_caches(connection, stream_id, since=old.first_position or 0)
+                drop_audit_caches(connection, stream_id, log.stream)
     except StoreError as refusal:
         state = "still damaged" if new.is_damaged else "intact"
         raise StoreError(f"the log is {state}, but its mark was not updated: {refusal}") from refusal

@@ -20,7 +20,7 @@ from ganger.store.requirement_rows import read_requirements
 from ganger.store.tables import VERSION_TABLE, metadata, requirements, snapshots
 lazy from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT
 
-REVISION: Final = "0014"
+REVISION: Final = "0015"
 """The newest migration; a test compares it with what Alembic finds."""
 
 _SCRIPTS = Path(__file__).resolve().parent.parent / "migrations"

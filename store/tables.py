@@ -8,8 +8,12 @@ Streams are never deleted, and `store.verify` checks the rest.
 from typing import Final
 
 from sqlalchemy import (
+    JSON,
     BigInteger,
+    Boolean,
     Column,
+    DateTime,
+    Double,
     Index,
     Integer,
     LargeBinary,
@@ -26,6 +30,9 @@ metadata = MetaData()
 
 _Name = Text().with_variant(Text(collation="C"), "postgresql")
 """Text in the order of code points in every database: the same order everywhere, and fast."""
+
+_Time = Text().with_variant(DateTime(timezone=True), "postgresql")
+"""SQLite has no type for times, but its functions read RFC 3339."""
 
 streams = Table(
     "streams",
@@ -153,6 +160,53 @@ report_checkpoints = Table(
     Column("jobs", BigInteger, nullable=False),  # the number of its blocks in `report_jobs`
     Column("digest", LargeBinary, nullable=False),  # of the chain hash and more, see store.report_cache
     Column("body", LargeBinary, nullable=False),  # zstd
+)
+
+examinations = Table(
+    "examinations",
+    metadata,
+    Column("stream_id", Integer, primary_key=True, autoincrement=False),
+    Column("key", LargeBinary(32), primary_key=True),  # a digest of all that the body depends on
+    Column("position", BigInteger, nullable=False),  # at which a job was examined
+    Column("body", LargeBinary, nullable=False),
+)
+
+# Users' programs read this table, so its columns are a promise. `PeriodRow` describes them.
+job_periods = Table(
+    "job_periods",
+    metadata,
+    Column("cluster", _Name, primary_key=True),
+    Column("id", BigInteger, primary_key=True, autoincrement=False),  # a hash of the job and the beginning
+    Column("namespace", _Name, nullable=False),
+    Column("kind", _Name, nullable=False),
+    Column("name", _Name, nullable=False),
+    Column("uid", Text),
+    Column("queue", Text),
+    Column("gpus", Double),
+    Column("activity", Text, nullable=False),
+    Column("since", _Time, nullable=False),
+    Column("until", _Time),
+    Column("seconds", Double, nullable=False),
+    Column("cause", Text),
+    Column("outlook", Text),
+    Column("summary", Text),
+    Column("detail", Text),
+    Column("rejections", BigInteger, nullable=False),
+    Column("blockers", JSON, nullable=False),
+    Column("victims", JSON, nullable=False),
+    Column("teardown", Boolean, nullable=False),
+    Column("exact", Boolean, nullable=False),
+    Column("position", BigInteger, nullable=False),
+    Column("labels", JSON, nullable=False),
+)
+
+job_periods_progress = Table(
+    "job_periods_progress",
+    metadata,
+    Column("cluster", _Name, primary_key=True),
+    Column("position", BigInteger, nullable=False),  # up to which `job_periods` has all periods
+    Column("time", _Time, nullable=False),  # the same as a time
+    Column("body", LargeBinary, nullable=False),  # what the rows were computed from, and their checksum
 )
 
 beginnings = Table(

@@ -16,6 +16,7 @@ from sqlalchemy import Column, Connection, delete, exists, func, select, update
 from ganger.domain.errors import CorruptLog
 from ganger.domain.events.envelope import decode_line
 from ganger.domain.events.hash_chain import GENESIS, chained_hash
+from ganger.store.audit_caches import drop_audit_caches
 from ganger.store.beginning_rows import read_carried_event_checksums, write_log_start
 from ganger.store.beginnings import LogStart, event_checksum
 from ganger.store.brief_lock import lock_stream_briefly
@@ -75,6 +76,7 @@ def move_log_start(
         write_log_start(connection, stream_id, start, start_hash, checksums)
         mark_damage_as_removed(connection, log.stream, start.head.position, damage)
         replace_checkpoint(connection, stream_id, report_cache)
+        drop_audit_caches(connection, stream_id, log.stream)
 
 
 def delete_pruned_rows(

@@ -53,15 +53,15 @@ def test_each_new_recorded_kind_that_is_no_job_states_its_release():
 
 
 def test_the_first_admission_policy_closes_a_store_to_the_release_that_takes_it_for_a_job(store, location):
-    log = EventLog(store, "default")
+    log, of_schemas = EventLog(store, "default"), set(store_version(location).requirements)
     log.append([draft(subjects=["ValidatingWebhookConfiguration/a"])], at=1)
-    assert max(store_version(location).requirements).release == Release(0, 6, 0)
+    assert set(store_version(location).requirements) == of_schemas
 
     for name in "ab":
         log.append([draft(subjects=[f"ValidatingAdmissionPolicy/{name}"])], at=1)
 
     needed = Requirement(Release(0, 7, 0), "objects of the kind ValidatingAdmissionPolicy")
-    assert max(store_version(location).requirements) == needed
+    assert set(store_version(location).requirements) == {*of_schemas, needed}
 
 
 def test_no_feature_names_a_release_that_checks_nothing():
