@@ -64,7 +64,7 @@ class Private(msgspec.Struct, frozen=True):
     """Text shown only to readers who may see a certain object, with a fallback text for all others."""
 
     about: Ref
-    text: str
+    text: str | Phrase
     otherwise: str
 
 
@@ -135,7 +135,7 @@ class Audience(NamedTuple):
         if isinstance(part, ForExisting | QuotedText):
             return part.text
         if isinstance(part, Private):
-            return part.text if self.sees(part.about.subject) else part.otherwise
+            return self.render(phrase(part.text)) if self.sees(part.about.subject) else part.otherwise
         if isinstance(part, RefList):
             return " and ".join(self._render_refs_grouped_by_kind(part.refs))
         if not self.sees(part.subject):
