@@ -18,8 +18,7 @@ from ganger.api.shared_results import SharedResults
 from ganger.api.shared_searches import SharedSearches
 from ganger.api.tenants.read_names import ReadNames
 from ganger.audit.all_periods.shared_list import SharedPeriodList
-from ganger.audit.rejection_causes.examination import ExaminationCache
-from ganger.changes.past_harm import PastHarm
+from ganger.audit.rejection_causes.wait_progress import WaitProgress
 from ganger.domain.errors import CorruptLog, NotFound
 from ganger.domain.events import Event
 from ganger.domain.kube.times import SECOND
@@ -214,7 +213,7 @@ class Clusters(ClusterOpener):
         """Build a ServedCluster with empty caches."""
         help_cache = HelpCache(cluster)
         periods = SharedPeriodList(cluster, is_complete=cluster is self._saved)
-        tool_caches = (help_cache, RemedySimulator(help_cache), ExaminationCache(), PastHarm())
+        tool_caches = (help_cache, RemedySimulator(help_cache), WaitProgress())
         return serve_cluster(cluster, requests, (*tool_caches, periods, PeriodStreams(cluster.log)))
 
     def _raise_if_closed(self, _position: int) -> None:

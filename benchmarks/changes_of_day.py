@@ -1,6 +1,6 @@
 """The CPU time of `ganger changes` for the day of `rejection_causes.py`: the first search, and a later one.
 
-The first search finds no cached jobs in the store. The later search uses a `PastHarm`, as a server does: it
+The first search finds no cached jobs in the store. The later search uses the kept results: it
 follows the events of hour 24, and a search that ended after hour 23.
 """
 
@@ -18,7 +18,6 @@ from benchmarks.rejection_causes import TEAMS, plan_day
 from benchmarks.startup import median_usages
 from ganger.changes.items import Changes
 from ganger.changes.listing import list_changes
-from ganger.changes.past_harm import PastHarm
 from ganger.history.times.moments import Moment
 from ganger.store import tables
 from ganger.store.engine import open_store
@@ -36,16 +35,16 @@ def measure() -> list[Row]:
             plan_day(played)
             played.play(23 * _HOUR)
             cluster = Cluster.open(store, "default", clock=VirtualClock(0))
-            past = PastHarm()
-            _changes_of_last_day(cluster, past)
+            _changes_of_last_day(cluster)
             played.play(_HOUR)
             cluster.refresh()
             began = time.process_time()
-            answer = _changes_of_last_day(cluster, past)
+            answer = _changes_of_last_day(cluster)
             again = time.process_time() - began
             with store.write_transaction() as connection:
                 connection.execute(delete(tables.report_checkpoints))
                 connection.execute(delete(tables.report_jobs))
+                connection.execute(delete(tables.examinations))
         period = ("--since", "1", "--until", str(answer.until.position))
         replay, first = median_usages(folder, ("replay",), ("changes", *period, "-o", "json"), runs=1)
     assert answer.any_hurt
@@ -58,5 +57,5 @@ def measure() -> list[Row]:
     ]
 
 
-def _changes_of_last_day(cluster: Cluster, past: PastHarm) -> Changes:
-    return list_changes(cluster, until=Moment(cluster.position, cluster.state.at), past=past)
+def _changes_of_last_day(cluster: Cluster) -> Changes:
+    return list_changes(cluster, until=Moment(cluster.position, cluster.state.at))

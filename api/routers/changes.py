@@ -21,7 +21,6 @@ from ganger.api.url_parameters import MAX_INT64, parse_optional_moment
 from ganger.audit.rejections import LONGEST_SERVER_DEADLINE_S
 from ganger.changes.items import Changes, SearchProgress
 from ganger.changes.listing import ChangesSearch
-from ganger.changes.past_harm import PastHarm
 from ganger.domain.errors import BadRequest, GangerError
 from ganger.domain.kube.times import parse_rfc3339, rfc3339
 from ganger.history.times.moments import MOMENT_FORMS, as_start_of_period
@@ -177,7 +176,6 @@ class _Asker:
             position=query.position,
             with_harmless=query.all,
             sees=make_visibility_predicate(self._request),
-            past=self._served.tool_cache(PastHarm),
         )
 
     def _result_of(self, search: SharedSearch) -> Changes | GangerError:

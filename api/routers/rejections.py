@@ -26,7 +26,7 @@ from ganger.api.served_cluster import ExistingCluster, ServedCluster
 from ganger.api.subjects import find_job_for_path, with_location_of_job
 from ganger.api.tenants.answers import make_redactor, make_visibility_predicate
 from ganger.api.url_parameters import start_of_page
-from ganger.audit.rejection_causes.examination import ExaminationCache
+from ganger.audit.rejection_causes.wait_progress import WaitProgress
 from ganger.audit.rejection_causes.waits import WaitExaminer
 from ganger.audit.rejection_items import Rejection, RejectionCounts, RejectionPage
 from ganger.audit.rejections import (
@@ -219,7 +219,7 @@ def make_examiner(request: Request, served: ServedCluster, deadline: float | Non
     return WaitExaminer(
         served.cluster,
         deadline,
-        cache=served.tool_cache(ExaminationCache),
+        progress=served.tool_cache(WaitProgress),
         sees=make_visibility_predicate(request.scope),
         may_ask_why=make_why_predicate(request),
         unwanted=partial(has_disconnected, request),

@@ -105,7 +105,7 @@ class Examiner(Protocol):
 
     def causes_of(self, rejections: Sequence[LoggedRejection]) -> Mapping[int, RejectionCause]: ...
 
-    def job_of(self, rejection: LoggedRejection) -> str | None: ...
+    def jobs_of(self, rejections: Sequence[LoggedRejection]) -> Mapping[int, str]: ...
 
 
 type _WithCause = tuple[LoggedRejection, RejectionCause | UnsetType | None]
@@ -199,13 +199,15 @@ def count_rejections(
         raise invalid_value_error("by", by, f"must be one of {', '.join(GROUPINGS)}")
     rejections = select_rejections(cluster, wanted, replace(paging, newest_first=False))
     cause_examiner = examiner if by == "cause" or wanted.cause else None
+    known_jobs: Mapping[int, str] = {}
+    if examiner is not None and cause_examiner is None:
+        every = list(rejections)
+        rejections, known_jobs = iter(every), examiner.jobs_of(every)
     gangs: Counter[str] = Counter()
     jobs: set[str | None] = set()
     tallies: defaultdict[str, _Tally] = defaultdict(_Tally)
     for rejection, cause in _with_causes(rejections, wanted, cause_examiner, None):
-        job = cause.job if cause else None
-        if cause is UNSET and examiner is not None:
-            job = examiner.job_of(rejection)
+        job = cause.job if cause else known_jobs.get(rejection.position)
         gangs[rejection.gang] += 1
         jobs.add(job)
         for name in _counted_names(by, rejection, cause, job):

@@ -4,11 +4,11 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
+from ganger.audit.kept_results import KeptResults
 from ganger.audit.periods.finality import LOOK_AHEAD_US
 from ganger.audit.periods.periods import JobOutline, JobPeriods
 from ganger.audit.periods.waits import Wait
 from ganger.audit.wait_causes import WaitCauses
-from ganger.changes.past_harm import PastResults
 from ganger.changes.period import ExaminedPeriod
 from ganger.changes.victims import HarmSearch
 from ganger.domain.kube.phrase import Ref
@@ -64,7 +64,7 @@ def waits_of(row: JobRow, last: int) -> Iterator[EarlierWait]:
 class EarlierWaits:
     """Reads the periods of waits, and remembers them for the next search if they are over."""
 
-    def __init__(self, period: ExaminedPeriod, search: HarmSearch, past: PastResults) -> None:
+    def __init__(self, period: ExaminedPeriod, search: HarmSearch, past: KeptResults) -> None:
         self._period = period
         self._log = period.end.cluster.log
         self._causes = WaitCauses(period.end.cluster, period.until)
@@ -73,12 +73,12 @@ class EarlierWaits:
 
     def times_of(self, waits: Sequence[EarlierWait]) -> Iterator[tuple[EarlierWait, ExaminedTime]]:
         """Yield the times of some waits that lie in the period. Raises BudgetExhausted after the deadline."""
-        times = {each: self._past.recall(_Times, each, each.end) for each in waits}
+        known = self._past.recall_all(_Times, waits)
         with remembering_reads(self._log):
-            times |= self._read([each for each in waits if times[each] is None])
+            known |= self._read([each for each in waits if each not in known])
         since = self._period.since
-        for wait, own in times.items():
-            for time in own.times if own else ():
+        for wait in waits:
+            for time in known[wait].times:
                 first = max(time.first, since)
                 if time.until - first.now > _SHORTEST_WAIT_US:
                     yield wait, time._replace(first=first)
@@ -100,7 +100,7 @@ class EarlierWaits:
             times = (time for job in jobs.get(wait.job, ()) for time in _times_in(periods[job]))
             found[wait] = _Times([each for each in times if wait.overlaps(each.first.now, each.until)])
             if wait.end + LOOK_AHEAD_US < self._period.end.state.at:
-                self._past.keep(found[wait], wait, wait.end)
+                self._past.keep(found[wait], wait, until=wait.end + LOOK_AHEAD_US)
         return found
 
 

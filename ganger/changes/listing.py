@@ -13,10 +13,10 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from ganger.audit.kept_results import KeptResults
 from ganger.changes.deleted_jobs import deleted_jobs
 from ganger.changes.hints import LIST_CHANGES
 from ganger.changes.items import MINOR_HARMS, Changes, HurtJob, JobHarm, ListedOperation
-from ganger.changes.past_harm import PastHarm
 from ganger.changes.period import (
     ExaminedPeriod,
     case_at_end,
@@ -116,19 +116,15 @@ def list_changes(
     sees: Callable[[str], bool] = always_visible,
     unwanted: Callable[[], bool] = lambda: False,
     on_progress: OnProgress = lambda what, done, total: None,
-    past: PastHarm | None = None,
 ) -> Changes:
     """Return the operations between two moments that have hurt a job; by default, those of the last day.
 
     With a `position`, return the operation that has a change there, with its objects and remedies. Its
     period begins with it. `deadline` is in seconds, and `unwanted` ends the search as a deadline does.
-    `past` has the results of earlier searches.
     Raises BadRequest for a source without a history, and NotFound for a position of no operation.
     """
     ends = math.inf if deadline is None else time.monotonic() + deadline
-    search = ChangesSearch(
-        cluster, since, until, position=position, with_harmless=with_harmless, sees=sees, past=past
-    )
+    search = ChangesSearch(cluster, since, until, position=position, with_harmless=with_harmless, sees=sees)
     return search.run(lambda: unwanted() or time.monotonic() >= ends, on_progress)
 
 
@@ -155,13 +151,11 @@ class ChangesSearch:
         position: int | None = None,
         with_harmless: bool = False,
         sees: Callable[[str], bool] = always_visible,
-        past: PastHarm | None = None,
     ) -> None:
         self._since = since
         self._position = position
         self._with_harmless = with_harmless
         self._sees = sees
-        self._past = past
         self._skipped: dict[int, DamagedEvent] = {}
         with skipping_damage(), keeping_skips_in(self._skipped):
             self._end = case_at_end(cluster, since, until)
@@ -178,13 +172,14 @@ class ChangesSearch:
 
     def run(self, is_late: Callable[[], bool], on_progress: OnProgress) -> Changes:
         """Search until `is_late` returns True. `on_progress` is never called while a lock is held."""
-        search = HarmSearch(self._sees, is_late, on_progress, self._past)
+        search = HarmSearch(self._sees, is_late, on_progress)
         with skipping_damage(), keeping_skips_in(self._skipped):
             operations = _read_operations(self._end, self._oldest_change_time(), search)
             found = self._found = _Found(self._period_of(operations), operations, [])
             search.gaps_of_pods = gaps_of_pods(found.period)
-            for victim in _find_victims(found.period, operations, search):
-                found.victims.append(victim)
+            with KeptResults(self._end.cluster, self._end.state.position) as past:
+                for victim in _find_victims(found.period, operations, search, past):
+                    found.victims.append(victim)
             search.was_cut_short = any(search.unexamined()) and search.is_late()
             return self._answer(found, search)
 
@@ -293,7 +288,7 @@ def _read_operations(end: Case, since: int, search: HarmSearch) -> list[Operatio
 
 
 def _find_victims(
-    period: ExaminedPeriod, operations: Sequence[Operation], search: HarmSearch
+    period: ExaminedPeriod, operations: Sequence[Operation], search: HarmSearch, past: KeptResults
 ) -> Iterator[Victim]:
     """Yield first what is quick and matters most, so that a deadline takes what matters least.
 
@@ -308,7 +303,6 @@ def _find_victims(
     if not are_rows_quick:
         yield from stuck.at_end()
     rows = _read_rows(end, since, search)
-    past = search.past.results_for(end.cluster.log)
     deleted = {}
     if rows is not None:
         yield from stopped_jobs(period, rows, operations, search, past)

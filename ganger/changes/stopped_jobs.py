@@ -4,8 +4,8 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
+from ganger.audit.kept_results import KeptResults
 from ganger.changes.items import JobHarm
-from ganger.changes.past_harm import PastResults
 from ganger.changes.period import ExaminedPeriod
 from ganger.changes.victims import HarmSearch, Victim
 from ganger.counterfactuals.search_budget import SearchBudget
@@ -41,7 +41,7 @@ def stopped_jobs(
     rows: Sequence[JobRow],
     operations: Sequence[Operation],
     search: HarmSearch,
-    past: PastResults,
+    past: KeptResults,
 ) -> Iterator[Victim]:
     """Yield a victim for each stop in the period that one of `operations` has caused."""
     suspects = _Suspects(operations, past)
@@ -117,31 +117,31 @@ def _only_moved_service(stop: Stop, row: JobRow) -> bool:
     )
 
 
-def _stops_of_run(end: Case, run: JobRow, namesakes: Iterable[JobRow], past: PastResults) -> Sequence[Stop]:
+def _stops_of_run(end: Case, run: JobRow, namesakes: Iterable[JobRow], past: KeptResults) -> Sequence[Stop]:
     """Return the stops that `why` gave before the next job of the same name was created."""
     if later := [each.created for each in namesakes if run.created < each.created <= end.now]:
         return _stops_before(min(later), end, run.ref, past)
     question = run.ref, end.state.observed
-    known = past.recall(SettledStops, question, EARLIEST)  # it is checked against the gaps anyway
+    known = past.recall(SettledStops, question)
     found = read_settled_stops(end.cluster, end.state, run.ref, known)
     if isinstance(found, SettledStops) and found is not known:
-        past.keep(found, question, EARLIEST)
+        past.keep(found, question, until=EARLIEST, position=found.position)  # it checks the gaps itself
     return found.stops
 
 
-def _stops_before(time: int, end: Case, job: Ref, past: PastResults) -> Sequence[Stop]:
+def _stops_before(time: int, end: Case, job: Ref, past: KeptResults) -> Sequence[Stop]:
     position = end.cluster.log.position_at(time - 1)
-    found = past.recall(JobStops, (job, position), time)
+    found = past.recall(JobStops, (job, position))
     if found is None:
         found = stops_of_job(end.cluster, end.cluster.state_at(position), job)
-        past.keep(found, (job, position), time)
+        past.keep(found, (job, position), until=time)
     return found.stops
 
 
 class _Suspects:
     """The changes of some operations, by their node. Those of other objects have the node ""."""
 
-    def __init__(self, operations: Sequence[Operation], past: PastResults) -> None:
+    def __init__(self, operations: Sequence[Operation], past: KeptResults) -> None:
         self._past = past
         self._changes = [change for operation in operations for change in operation.changes]
         self._by_node: defaultdict[str, list[tuple[Change, Operation]]] = defaultdict(list)
@@ -175,11 +175,10 @@ class _Suspects:
     def _repeat_once(self, case: Case, stop: Stop, budget: SearchBudget) -> Blame:
         """The trials of a preemption read only the events before it."""
         question = case.ref, stop
-        until = stop.at + LOG_DELAY_US
-        blame = self._past.recall(Blame, question, until)
+        blame = self._past.recall(Blame, question)
         if blame is None:
             blame = repeat_preemption(case, stop, budget)
-            self._past.keep(blame, question, until)
+            self._past.keep(blame, question, until=stop.at + LOG_DELAY_US)
         return blame
 
 

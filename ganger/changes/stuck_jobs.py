@@ -5,16 +5,16 @@ Within a period, the cause stays, but other changes can be to blame for it.
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Sequence
 from functools import cached_property, partial
 from itertools import batched
 from typing import Final, NamedTuple
 
+from ganger.audit.kept_results import KeptResults
 from ganger.audit.periods.job_needs import JobNeeds
 from ganger.audit.periods.sweep import Sweep
 from ganger.changes.earlier_waits import EarlierWait, EarlierWaits, ExaminedTime, waits_of
 from ganger.changes.items import JobHarm
-from ganger.changes.past_harm import PastResults
 from ganger.changes.period import ExaminedPeriod
 from ganger.changes.victims import HarmSearch, UndecidedJob, Victim, needs_of_job
 from ganger.counterfactuals.search_budget import BudgetExhausted, SearchBudget
@@ -134,7 +134,7 @@ class StuckJobs:
             return None
         return self._add(_blame(examined, JobHarm.CANNOT_START, self._search))
 
-    def earlier(self, rows: Iterable[JobRow], past: PastResults) -> Iterator[Victim]:
+    def earlier(self, rows: Iterable[JobRow], past: KeptResults) -> Iterator[Victim]:
         period = self._period
         waits = sorted(
             wait
@@ -218,7 +218,7 @@ class _PastMoment:
     """
 
     def __init__(
-        self, sweep: Sweep, at: Moment, jobs: Sequence[Ref], search: HarmSearch, past: PastResults, end: Case
+        self, sweep: Sweep, at: Moment, jobs: Sequence[Ref], search: HarmSearch, past: KeptResults, end: Case
     ) -> None:
         self.now = at.now
         self._sweep = sweep
@@ -226,7 +226,7 @@ class _PastMoment:
         self._jobs = jobs
         self._search = search
         self._past = past
-        self._question = at, jobs
+        self._question = at, tuple(jobs)
         self._is_final = at.now < end.state.at
         """False if the log can still get events of this time, or if a check has failed."""
 
@@ -269,12 +269,12 @@ class _PastMoment:
             self._is_final = False
         return found
 
-    def _recall[Result: (_Verdicts, _Blamed)](self, kind: type[Result], question: object) -> Result | None:
-        return self._past.recall(kind, question, self.now) if self._is_final else None
+    def _recall[Result: (_Verdicts, _Blamed)](self, kind: type[Result], question: Hashable) -> Result | None:
+        return self._past.recall(kind, question) if self._is_final else None
 
-    def _keep[Result: (_Verdicts, _Blamed)](self, result: Result, question: object) -> None:
+    def _keep[Result: (_Verdicts, _Blamed)](self, result: Result, question: Hashable) -> None:
         if self._is_final:
-            self._past.keep(result, question, self.now)
+            self._past.keep(result, question, until=self.now)
 
 
 def _examine(many: ManyJobs, job: Ref) -> _Examined | None:

@@ -8,7 +8,6 @@ from typing import Final, NamedTuple
 from ganger.audit.periods.job_needs import JobNeeds
 from ganger.changes.hints import LIST_NOTES, SET_END
 from ganger.changes.items import JobHarm
-from ganger.changes.past_harm import PastHarm
 from ganger.counterfactuals.search_budget import BudgetExhausted, SearchBudget
 from ganger.domain.events import NotWatched
 from ganger.domain.events.envelope import canonical_json
@@ -85,12 +84,10 @@ class HarmSearch:
         sees: Callable[[str], bool],
         is_late: Callable[[], bool],
         on_progress: OnProgress,
-        past: PastHarm | None = None,
     ) -> None:
         self.sees = sees
         self.is_late = is_late
         self.on_progress = on_progress
-        self.past = past or PastHarm(max_bytes=0)
         self.sentences: list[str] = []
         self.undecided: list[UndecidedJob] = []
         self.undecided_earlier: list[UndecidedJob] = []

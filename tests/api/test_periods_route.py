@@ -8,7 +8,7 @@ from msgspec.structs import replace
 import ganger
 from ganger.audit.all_periods import entries, shared_list
 from ganger.audit.all_periods.pages import FORBIDDEN_NOTE, PeriodFilter, list_periods
-from ganger.audit.periods import waits
+from ganger.audit.periods import examination
 from ganger.domain.kube.times import rfc3339
 from ganger.exporting.retention import prune
 from support.objects.build import composite, group, node, pod
@@ -202,8 +202,10 @@ def test_wait_is_examined_only_from_its_last_turn_on(live, read, monkeypatch):
         live.wait(60)
         relabel(number)
     cursor = read()["cursor"]
-    positions, examine, head = [], waits.examine, live.cluster.position
-    monkeypatch.setattr(waits, "examine", lambda case: positions.append(case.state.position) or examine(case))
+    positions, examine, head = [], examination.examine, live.cluster.position
+    monkeypatch.setattr(
+        examination, "examine", lambda case: positions.append(case.state.position) or examine(case)
+    )
 
     relabel(5)
     read(f"cursor={cursor}")
@@ -219,8 +221,8 @@ def test_other_jobs_that_change_nothing_lead_to_few_examinations(live, read, mon
     for number in range(20):
         live.wait(2)
         live.apply(pod(f"service-{number}", cpu="10m", restartPolicy="Always"))
-    times, examine = [], waits.examine
-    monkeypatch.setattr(waits, "examine", lambda case: times.append(case.now) or examine(case))
+    times, examine = [], examination.examine
+    monkeypatch.setattr(examination, "examine", lambda case: times.append(case.now) or examine(case))
 
     assert states(read()).count(("waits", "waiting")) == 1
     assert 3 <= len(times) <= 8

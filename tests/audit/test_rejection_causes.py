@@ -4,8 +4,7 @@ import pytest
 
 import ganger
 from ganger.audit.periods import examination as asking
-from ganger.audit.periods import waits
-from ganger.audit.rejection_causes import examination
+from ganger.audit.rejection_causes.wait_progress import WaitProgress
 from ganger.audit.rejection_causes.waits import WaitExaminer
 from ganger.audit.rejections import RejectionFilter, find_rejections
 from ganger.audit.story.story import build_story_page
@@ -36,13 +35,13 @@ def test_repeats_and_later_readers_need_no_further_question(sqlite_store, monkey
     asked = []
     findings_of = asking.findings_of
     monkeypatch.setattr(asking, "findings_of", lambda case: asked.append(case) or findings_of(case))
-    cache = examination.ExaminationCache()
+    progress = WaitProgress()
 
-    items = explained(record.cluster, cache=cache)
+    items = explained(record.cluster, progress=progress)
 
     assert len(asked) == 2  # at the Pod's creation, and at its first rejection
     assert [each.cause for each in items] == [items[0].cause] * 3
-    assert explained(record.cluster, cache=cache) == items
+    assert explained(record.cluster, progress=progress) == items
     assert len(asked) == 2
 
 
@@ -85,8 +84,10 @@ def owned_by(name, manifest):
 def examined(monkeypatch):
     """The positions at which `why` was asked, in order."""
     positions = []
-    examine = waits.examine
-    monkeypatch.setattr(waits, "examine", lambda case: positions.append(case.state.position) or examine(case))
+    examine = asking.examine
+    monkeypatch.setattr(
+        asking, "examine", lambda case: positions.append(case.state.position) or examine(case)
+    )
     return positions
 
 
@@ -146,10 +147,10 @@ def test_deadline_ends_a_long_wait_and_the_next_request_goes_on(sqlite_store, ex
         record.see(node(f"n{number}", labels={"pool": "a"}))
         reject_worker(record, number)
     record.see(node("elsewhere", labels={"pool": "c"}), after_us=60 * SECOND)
-    cache = examination.ExaminationCache()
+    progress = WaitProgress()
 
-    late = explained(record.cluster, deadline=3600, cache=cache, unwanted=lambda: len(examined) == 2)
-    whole = explained(record.cluster, deadline=3600, cache=cache)
+    late = explained(record.cluster, deadline=3600, progress=progress, unwanted=lambda: len(examined) == 2)
+    whole = explained(record.cluster, deadline=3600, progress=progress)
 
     assert [each.cause for each in late] == [None] * 3
     assert len(examined) == len(set(examined))

@@ -22,6 +22,7 @@ from support.paths import DATA
 from support.questions.lives import life_in_story
 from support.running.whole_node_jobs import Recorded, Scheduled, play
 from support.stores.empty_store import open_new_store
+from support.stores.kept_results import without_kept_results
 from support.suite.rounds import rounds
 
 
@@ -74,7 +75,8 @@ class CloseFollowers:
     def _read_page(self, reader):
         after = self._places[reader]
         read = list_periods(self._shared, PeriodFilter(), after)
-        assert read == list_periods(SharedPeriodList(self._cluster), PeriodFilter(), after)
+        with without_kept_results():
+            assert read == list_periods(SharedPeriodList(self._cluster), PeriodFilter(), after)
         self._places[reader] = read.place
         self.items += len(read.page.items)
 
@@ -122,7 +124,8 @@ def test_joined_pages_equal_the_lives(tmp_path, monkeypatch, kind, policy, seed)
         while follower.read_page().next is not None:
             pass
 
-        whole = list_periods(SharedPeriodList(world.cluster), PeriodFilter()).page.items
+        with without_kept_results():
+            whole = list_periods(SharedPeriodList(world.cluster), PeriodFilter()).page.items
 
         assert list(map(final_facts, follower.items)) == list(map(final_facts, whole))
         assert [each.position for each in whole] == sorted(each.position for each in whole)

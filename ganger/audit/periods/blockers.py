@@ -5,7 +5,6 @@ from dataclasses import dataclass, field
 
 from ganger.audit.periods.examination import Examination
 from ganger.audit.periods.sweep import Sweep
-from ganger.domain import events as ev
 from ganger.domain.kube.phrase import refs_in
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.contention import Contention, find_contested_resource
@@ -40,9 +39,10 @@ class Blockers:
 
 
 class BlockerSearch:
-    """Collects the blockers on nodes, while the caller folds a State."""
+    """Collects the blockers on nodes, while the caller moves `sweep` through the wait."""
 
-    def __init__(self) -> None:
+    def __init__(self, sweep: Sweep) -> None:
+        self._sweep = sweep
         self._named: dict[str, None] = {}
         self._on_nodes: NodeRivals | None = None
         self._earlier = Rivals()
@@ -58,11 +58,7 @@ class BlockerSearch:
             return
         if self._on_nodes is not None:
             self._earlier.merge(self._on_nodes.result(since))
-        self._on_nodes = contention and NodeRivals(case, state, contention, since)
-
-    def follow(self, event: ev.Event) -> None:
-        if self._on_nodes is not None:
-            self._on_nodes.follow(event)
+        self._on_nodes = contention and NodeRivals(case, state, self._sweep.node_uses(), contention, since)
 
     def result(self, until: int) -> Blockers:
         if self._on_nodes is not None:
@@ -81,9 +77,9 @@ def rivals_at_end_of_wait(sweep: Sweep, case: Case, last: int, until: int) -> Ri
     if first is None:
         return Rivals()
     since = state.at - 1  # a release can have the time of the rejection before it
-    rivals = NodeRivals(case, state, first, since)
+    rivals = NodeRivals(case, state, sweep.node_uses(), first, since)
     while state.position < last:
-        sweep.fold_burst(last, rivals.follow)
+        sweep.fold_burst(last, lambda _: None)
     entity = state.queue.entities.get(first.entity)
     if entity is not None and (final := find_contested_resource(state, entity, also_if_untried=True)):
         rivals.use_nodes(first.nodes | final.nodes, since)

@@ -33,27 +33,21 @@ class Bookmark(NamedTuple):
 
 @dataclass
 class Bookmarks:
-    """The latest bookmark in each part of one wait. None lies beyond `final`.
-
-    The examinations beyond it are in `ahead`, by their position and time, since they will be needed again.
-    """
+    """The latest bookmark in each part of one wait. None lies beyond `final`."""
 
     final: Moment
     marks: list[Bookmark] = field(default_factory=list)
-    ahead: dict[Moment, Examination] = field(default_factory=dict)
 
     def before(self, time: int, final: Moment) -> Bookmarks:
         """Return those from which the parts that begin at a time or later get all their fields."""
         marks = [each for each in self.marks if each.parts[-1][0].now < time]
-        return Bookmarks(final, marks, dict(self.ahead))
+        return Bookmarks(final, marks)
 
     def is_final(self, moment: Moment) -> bool:
         return moment.position <= self.final.position and moment.now <= self.final.now
 
     def put(self, mark: Bookmark) -> None:
         self.marks[len(mark.parts) - 1 :] = [mark]
-        if self.ahead:
-            self.ahead = {at: each for at, each in self.ahead.items() if at.position > mark.examined.position}
 
 
 def with_cause_only(found: Examination | None) -> Examination | None:

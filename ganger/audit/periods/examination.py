@@ -5,6 +5,7 @@ from typing import Final, NamedTuple
 
 from msgspec import structs
 
+from ganger.audit.kept_results import KeptResults
 from ganger.audit.periods.exposure import Exposure, exposure_of
 from ganger.audit.periods.log_times import LogTimes
 from ganger.domain import events as ev
@@ -16,7 +17,7 @@ from ganger.domain.reducer import fold
 from ganger.domain.state.state import State
 from ganger.history.excerpt import Excerpt
 from ganger.history.times.decisions import start_of_decision
-from ganger.interpreting.findings.codes import Trait
+from ganger.interpreting.findings.codes import Code, Trait
 from ganger.interpreting.findings.finding import Effect, Finding, Outlook, Stage, Topic
 from ganger.interpreting.findings.headline import main_detail_of
 from ganger.interpreting.findings.shortage import Horizon, Obstacle
@@ -30,7 +31,7 @@ from ganger.worker.cluster_copy import ClusterCopy, SubjectIndex
 from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import record_of
 
-_MAX_LIST_US: Final = 60 * SECOND
+MAX_LIST_US: Final = 60 * SECOND
 """A recorder's first read of a cluster goes on as long as another kind is listed within this time."""
 
 _MARKS_OF_LISTS: Final = (ev.ClusterObserved.__name__, ev.KindListed.__name__)
@@ -60,7 +61,7 @@ class Examination(NamedTuple):
     """What `why` says at `position` and the time `at`, for no reader yet.
 
     `outlook` is None if the job has started. `findings` begin with the cause, and need not name the holders
-    of a shortage. A cache leaves them out.
+    of a shortage. They have no remedies.
     """
 
     position: int
@@ -90,7 +91,7 @@ class Examination(NamedTuple):
             needs_change=cause.needs_change,
             cause_key=(key_of_cause(cause), outlook, cause.code if is_stuck else None),
             exposure=Exposure(),
-            findings=findings,
+            findings=tuple(structs.replace(each, remedies=()) for each in findings),
         )
 
     @property
@@ -101,6 +102,11 @@ class Examination(NamedTuple):
     def may_pass(self) -> bool:
         """Whether time alone can change the cause, as when a program is slow or a reservation expires."""
         return not self.needs_change or self.findings[0].has(Trait.BEHIND_OTHERS)
+
+    @property
+    def is_repeatable(self) -> bool:
+        """False if a check has failed, since the next try may succeed."""
+        return self.code != Code.CONTROLLER_CHECK_FAILED
 
     def has_cause_of(self, other: Examination) -> bool:
         """Whether both have one cause and outlook. The figures may differ."""
@@ -121,6 +127,18 @@ def key_of_cause(cause: Finding) -> Hashable:
     groups = (each for each in cause.members if each.kind in SCHEDULED_KINDS)
     resource = None if cause.code in _KEEPS_FROM_NODES else cause.resource
     return cause.code, resource, *groups
+
+
+def examine_once(case: Case, kept: KeptResults) -> Examination:
+    """Return the examination of a Case from `case_in`, and compute it only if it was not kept."""
+    position = case.state.position
+    question = case.ref, position, case.now
+    found = kept.recall(Examination, question)
+    if found is None:
+        found = examine(case)
+        if found.is_repeatable:
+            kept.keep(found, question, until=max(case.now, case.state.at), position=position)
+    return found
 
 
 def examine(case: Case) -> Examination:
@@ -144,7 +162,8 @@ def case_in(cluster: ClusterView, state: State, now: int, ref: Ref) -> Case | No
     if find_kind(ref.kind) is None or isinstance(record_of(state, ref.kind, ref.key), Pod | Group):
         return Case(cluster, state, now, ref).with_foreign_pods_queued()
     members = state.members_of(ref.key).pending if ref.kind == POD_GROUP.name else ()
-    return next((Case(cluster, state, now, Ref.parse(f"{POD.name}/{each}")) for each in members), None)
+    first = next(iter(members), None)
+    return None if first is None else case_in(cluster, state, now, Ref.parse(f"{POD.name}/{first}"))
 
 
 def case_of_excerpt(excerpt: Excerpt, state: State, now: int) -> Case | None:
@@ -193,8 +212,8 @@ class RecordedLists:
         """Return the position at which the lists end that a recorder was reading at a time."""
         if at not in self._ends:
             end = self._times.position_at(at)
-            earlier = self._marks_between(at - _MAX_LIST_US, at)
-            later = self._marks_between(at, earlier[-1].at + _MAX_LIST_US) if earlier else []
+            earlier = self._marks_between(at - MAX_LIST_US, at)
+            later = self._marks_between(at, earlier[-1].at + MAX_LIST_US) if earlier else []
             listed = [each for each in later if each.type == ev.KindListed.__name__]
             self._ends[at] = self.end_at(listed[-1].at) if listed else end
         return self._ends[at]
@@ -202,7 +221,7 @@ class RecordedLists:
     def start_at(self, at: int) -> int | None:
         """Return since when a recorder has been reading, if it may still be at it at a time."""
         start = None
-        while marks := self._marks_between(at - _MAX_LIST_US, at):
+        while marks := self._marks_between(at - MAX_LIST_US, at):
             start = marks[0].at
             at = start - 1
         return start

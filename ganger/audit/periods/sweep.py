@@ -13,6 +13,7 @@ from ganger.history.times.moments import Moment
 from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.interpreting.workloads.jobs.ownership import keep_ownership_indexes
 from ganger.store.errors import DamagedEvent
+from ganger.why.doors.audit import NodeUses
 from ganger.worker.cluster_view import ClusterView
 from ganger.worker.folded_log import snapshot_interval
 
@@ -30,6 +31,7 @@ class Sweep:
         self.cluster = cluster
         self.times = LogTimes(cluster.log)
         self._loaded: tuple[State, Occupancy] | None = None
+        self._node_uses: NodeUses | None = None
         self._ahead: Iterator[ev.Event] = iter(())
         self._next: ev.Event | None = None
 
@@ -50,6 +52,13 @@ class Sweep:
         except DamagedEvent:  # a snapshot may lie between the damage and `position`
             return self._load(position)
         return state
+
+    def node_uses(self) -> NodeUses:
+        """Return the uses of the nodes, which are followed from now on, until another State is loaded."""
+        assert self._loaded is not None
+        if self._node_uses is None:
+            self._node_uses = NodeUses(self._loaded[0])
+        return self._node_uses
 
     def fold_burst(self, until: int, follow: Callable[[ev.Event], None]) -> None:
         """Fold the next burst, or its part up to `until`, and `follow` each event. Raises DamagedEvent."""
@@ -73,7 +82,8 @@ class Sweep:
         return occupancy.changes_since(after)
 
     def _load(self, position: int) -> State:
-        self._loaded, self._ahead, self._next = None, iter(()), None
+        self._loaded = self._node_uses = self._next = None
+        self._ahead = iter(())
         state = self.cluster.state_at(position)
         keep_ownership_indexes(state, OwnerLookup.for_cluster(self.cluster))
         self._loaded = state, Occupancy(state)
@@ -96,4 +106,6 @@ class Sweep:
         event, self._next = self._peek(state, until), None
         occupancy.expect(event)
         fold(state, (event,))
+        if self._node_uses is not None:
+            self._node_uses.follow(event)
         return event

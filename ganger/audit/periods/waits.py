@@ -23,11 +23,12 @@ from itertools import takewhile
 from operator import attrgetter
 from typing import Final, NamedTuple
 
+from ganger.audit.kept_results import KeptResults
 from ganger.audit.periods.blockers import Blockers, BlockerSearch
 from ganger.audit.periods.bookmarks import Bookmark, Bookmarks, with_cause_only
 from ganger.audit.periods.cutter import Cutter, LoggedTriggers, OwnEvent, is_same_cause
 from ganger.audit.periods.doubts import Doubt
-from ganger.audit.periods.examination import Examination, RecordedLists, examine
+from ganger.audit.periods.examination import Examination, RecordedLists, examine_once
 from ganger.audit.periods.exposure import Reach
 from ganger.audit.periods.sweep import BURST_US, Sweep
 from ganger.domain import events as ev
@@ -105,7 +106,13 @@ def cut_waits(
     `give_way` is called before each step, and can end the work with an exception.
     """
     lists = RecordedLists(sweep.cluster.log)
-    followers = [_Follower(wait, sweep, lists) for wait in waits]
+    with KeptResults(sweep.cluster) as kept:
+        followers = [_Follower(wait, sweep, lists, kept) for wait in waits]
+        _follow_to_their_ends(sweep, followers, give_way)
+    return [each.parts for each in followers]
+
+
+def _follow_to_their_ends(sweep: Sweep, followers: Sequence[_Follower], give_way: Callable[[], None]) -> None:
     ahead = deque(sorted(followers, key=attrgetter("due")))
     begun: list[_Follower] = []
     while ahead or begun:
@@ -121,7 +128,6 @@ def cut_waits(
         first.visit()
         if first.is_done:
             begun.remove(first)
-    return [each.parts for each in followers]
 
 
 def find_final_triggers(
@@ -131,10 +137,10 @@ def find_final_triggers(
 
     No job is examined, and the sweep does not pass `final`.
     """
-    lists = RecordedLists(sweep.cluster.log)
+    lists, kept = RecordedLists(sweep.cluster.log), KeptResults(sweep.cluster)
     followers = []
     for wait in waits:
-        followers.append(_Follower(wait, sweep, lists))
+        followers.append(_Follower(wait, sweep, lists, kept))
         give_way()
     joining = (each for each in followers if each.joins_at is not None and not each.has_final_trigger)
     ahead = deque(sorted((each for each in joining if each.due < final.position), key=attrgetter("due")))
@@ -170,7 +176,7 @@ def _fold_burst(sweep: Sweep, until: int, listeners: Sequence[_Follower]) -> Non
 class _Follower:
     """Follows one wait. It needs a `visit` at the position `due`, and while it `listens`, each event."""
 
-    def __init__(self, wait: Wait, sweep: Sweep, lists: RecordedLists) -> None:
+    def __init__(self, wait: Wait, sweep: Sweep, lists: RecordedLists, kept: KeptResults) -> None:
         self.parts: list[WaitPart] = []
         self.is_done = False
         self.joins_at: int | None = None
@@ -179,6 +185,7 @@ class _Follower:
         self._sweep = sweep
         self._log = sweep.cluster.log
         self._lists = lists
+        self._kept = kept
         self._listens_until = wait.first.position + MAX_FOLLOWED_EVENTS
         self._state: State | None = None
         """The State of the sweep, while the follower listens."""
@@ -235,8 +242,6 @@ class _Follower:
 
     def follow(self, event: ev.Event) -> None:
         assert self._state is not None
-        if self._search is not None:
-            self._search.follow(event)
         if self._hit is None and self._cutter.exposure.is_hit_by(self._state, event.payload):
             self._hit = Moment(event.position, event.at)
 
@@ -365,18 +370,9 @@ class _Follower:
         with left_out_if_unreadable():
             state = self._sweep.state_at(at.position)
             case = self._wait.case_in(state, at.now or state.at)
-            found = None if case is None else self._examine_once(case, at.trigger)
+            found = None if case is None else examine_once(case, self._kept)
             return state, case, found
         return None, None, None
-
-    def _examine_once(self, case: Case, trigger: Moment) -> Examination:
-        bookmarks, moment = self._wait.bookmarks, Moment(case.state.position, case.now)
-        if bookmarks is None:
-            return examine(case)
-        found = bookmarks.ahead.get(moment) or examine(case)
-        if not bookmarks.is_final(trigger):
-            bookmarks.ahead[moment] = found
-        return found
 
     def _holds_from(self, trigger: Moment, examination: Examination | None) -> Moment:
         """Return the moment from which an examination counts, which is usually its trigger.
@@ -443,7 +439,7 @@ class _Follower:
             return
         since = max(appointment.trigger.now, self.parts[-1].first.now)
         if self._wait.needs_blockers and not self.parts[-1].has_only_final_fields:
-            self._search = self._search or BlockerSearch()
+            self._search = self._search or BlockerSearch(self._sweep)
             with left_out_if_unreadable():
                 self._search.go_on_with(state, case, found, since)
         self._state, self._looked_at = state, state.position

@@ -4,36 +4,33 @@ A rejection during a recorder's first read is examined after the rest of the clu
 gang seems to fit, it is examined again a second later, when the other changes of that moment have arrived.
 """
 
-from collections.abc import Hashable, Iterator
-from contextlib import contextmanager
-from typing import Final, NamedTuple
+from collections.abc import Hashable
+from typing import NamedTuple
 
-from ganger.audit.periods.bookmarks import Bookmarks
-from ganger.audit.periods.examination import NO_CAUSE, Examination, RecordedLists, case_in, examine
-from ganger.audit.periods.periods import JobOutline
+from ganger.audit.kept_results import KeptResults
+from ganger.audit.periods.examination import (
+    MAX_LIST_US,
+    NO_CAUSE,
+    Examination,
+    RecordedLists,
+    case_in,
+    examine_once,
+)
 from ganger.audit.periods.sweep import BURST_US, Sweep
-from ganger.audit.periods.waits import Wait
-from ganger.audit.wait_causes import WaitsOfJobs
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.history.logged_rejections import LoggedRejection
 from ganger.history.lookup.jobs import top_owner_of
 from ganger.history.times.decisions import end_of_decision
-from ganger.history.times.moments import Moment
 from ganger.interpreting.findings.codes import Trait, codes_with
 from ganger.interpreting.findings.finding import Stage
 from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.interpreting.workloads.jobs.ownership import ownership_index_for
 from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
 from ganger.report.job_index import JOB_CREATOR_KINDS
-from ganger.store.bounded_store import BoundedStore
-from ganger.store.log_reader import LogReader
 from ganger.why.case.case import Case
 from ganger.worker.cluster_view import ClusterView
-
-_MAX_CACHED: Final = 20_000
-_MAX_CACHED_WAITS: Final = 5_000
 
 
 class Owners(NamedTuple):
@@ -43,50 +40,27 @@ class Owners(NamedTuple):
     job: Ref
 
 
-class ExaminationCache:
-    """What was found in one log. Later events do not change it, so all readers can share it."""
-
-    def __init__(self) -> None:
-        self.owners = BoundedStore[Owners](_MAX_CACHED)
-        self.outside_waits = BoundedStore[Examination](_MAX_CACHED)
-        self._bookmarks = BoundedStore[Bookmarks](_MAX_CACHED_WAITS)
-
-    @contextmanager
-    def keeping_progress(self, log: LogReader, waits: WaitsOfJobs, final: Moment) -> Iterator[WaitsOfJobs]:
-        """Yield waits that go on from their bookmarks. Keep the new ones, even after a deadline."""
-        start = log.position_before_start()  # a wait that began before a prune is cut from the new start
-        used: dict[Hashable, Bookmarks] = {}
-
-        def with_bookmarks(job: JobOutline, wait: Wait) -> Wait:
-            key = start, job.excerpt.ref, job.first_position, wait.first
-            earlier = self._bookmarks.get(key)
-            if earlier is None or earlier.final > final:
-                earlier = Bookmarks(final)
-            used[key] = earlier.before(wait.until, final)
-            return wait._replace(bookmarks=used[key])
-
-        try:
-            yield {job: {at: with_bookmarks(job, own[at]) for at in own} for job, own in waits.items()}
-        finally:
-            for key, bookmarks in used.items():
-                self._bookmarks.put(key, bookmarks)
+def question_about(rejection: LoggedRejection) -> Hashable:
+    """Return what identifies a rejection among kept results. A queue can give its reasons later."""
+    return rejection.gang, rejection.position, rejection.time_of_reasons
 
 
 class PastGangs:
     """Looks at gangs as they were when they were rejected. It is fastest in the order of the log."""
 
-    def __init__(self, cluster: ClusterView, cache: ExaminationCache) -> None:
+    def __init__(self, cluster: ClusterView, kept: KeptResults) -> None:
         self._cluster = cluster
-        self._cache = cache
+        self._kept = kept
         self._sweep = Sweep(cluster)
         self._lists = RecordedLists(cluster.log)
 
     def owners_of(self, rejection: LoggedRejection) -> Owners:
-        owners = self._cache.owners.get(rejection.position)
+        question = question_about(rejection)
+        owners = self._kept.recall(Owners, question)
         if owners is None:
             state = self._sweep.state_at(self._position_to_examine(rejection))
             owners = _owners_in(self._cluster, state, Ref.parse(rejection.gang))
-            self._cache.owners.put(rejection.position, owners)
+            self._kept.keep(owners, question, until=state.at + MAX_LIST_US)  # a recorder's list may go on
         return owners
 
     def examine(self, rejection: LoggedRejection) -> Examination:
@@ -101,14 +75,11 @@ class PastGangs:
         return later if later.needs_change else first
 
     def _examine_at(self, gang: str, position: int) -> Examination:
-        key = gang, position
-        found = self._cache.outside_waits.get(key)
-        if found is None:
-            state = self._sweep.state_at(position)
-            case = case_in(self._cluster, state, state.at, Ref.parse(gang))
-            found = Examination.of_findings(position, state.at, [NO_CAUSE]) if case is None else examine(case)
-            self._cache.outside_waits.put(key, found._replace(findings=()))
-        return found
+        state = self._sweep.state_at(position)
+        case = case_in(self._cluster, state, state.at, Ref.parse(gang))
+        if case is None:
+            return Examination.of_findings(position, state.at, [NO_CAUSE])
+        return examine_once(case, self._kept)
 
     def _position_to_examine(self, rejection: LoggedRejection) -> int:
         """Return the end of the rejection. If it was read in a list, the rest of the cluster must follow."""

@@ -5,16 +5,18 @@ costly to load. So the rejections are explained in batches, each in the order of
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Container, Hashable, Iterator, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Container, Hashable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from itertools import batched, groupby, islice
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from ganger.audit.periods.finality import final_moment
+from ganger.audit.kept_results import KeptResults
+from ganger.audit.periods.finality import LOOK_AHEAD_US, final_moment
 from ganger.audit.periods.periods import JobOutline, Period
 from ganger.audit.periods.waits import Wait
-from ganger.audit.rejection_causes.examination import ExaminationCache, Owners, PastGangs
+from ganger.audit.rejection_causes.examination import Owners, PastGangs, question_about
+from ganger.audit.rejection_causes.wait_progress import WaitProgress
 from ganger.audit.rejection_items import Rejection, RejectionCause, to_item
 from ganger.audit.rejections import (
     Paging,
@@ -24,14 +26,14 @@ from ganger.audit.rejections import (
     select_rejections,
 )
 from ganger.audit.wait_causes import WaitCauses
-from ganger.domain.kube.phrase import Audience, Ref, always_visible
+from ganger.domain.kube.phrase import Audience, Phrase, Ref, always_visible
 from ganger.domain.kube.times import LATEST, rfc3339_micro
 from ganger.history.logged_rejections import LoggedRejection
 from ganger.history.selection import parse_period
 from ganger.history.times.decisions import start_of_decision
 from ganger.history.times.moments import Moment
 from ganger.history.times.present import present_time
-from ganger.interpreting.findings.finding import Stage
+from ganger.interpreting.findings.finding import Outlook, Stage
 from ganger.store.read_memory import remembering_reads
 from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.why.waiting.overview import CheckTimeLimit
@@ -56,12 +58,39 @@ class FoldedWait(NamedTuple):
     since: str
 
 
-class _Explained(NamedTuple):
-    """A cause, with what equal causes have in common, and the rejections by schedulers in its period."""
+class _Cause(NamedTuple):
+    """A RejectionCause for no reader yet. `key` is what equal causes have in common.
 
-    cause: RejectionCause
+    While its wait is not final, it holds only for the `present` time of a question.
+    """
+
+    position: int
+    asked: str
+    job: str
+    code: str
+    outlook: Outlook | None
+    summary: Phrase
+    detail: Phrase
+    is_exact: bool
     key: Hashable
+    present: int | None
+
+
+class _Explained(NamedTuple):
+    """A cause, with the rejections by schedulers in its period."""
+
+    cause: _Cause
     of_period: Sequence[LoggedRejection]
+
+
+class _Reading(NamedTuple):
+    """One look at the log, which ends at the moment `present`, and is final up to `final`."""
+
+    present: Moment
+    final: Moment
+    kept: KeptResults
+    gangs: PastGangs
+    waits: WaitCauses
 
 
 class _Job(NamedTuple):
@@ -69,6 +98,14 @@ class _Job(NamedTuple):
 
     owners: Owners
     outline: JobOutline | None
+
+    def end_of_wait(self, rejection: LoggedRejection) -> int:
+        """Return the time up to which events can change the cause of a rejection, or a doubt about it."""
+        job = self.outline
+        wait = None if job is None else job.waits.get(job.index_at(rejection.position, rejection.at))
+        if wait is None:
+            return rejection.time_of_reasons
+        return max(wait.until, rejection.time_of_reasons) if wait.is_over else LATEST
 
 
 class _OutOfTime(Exception):
@@ -86,14 +123,13 @@ class WaitExaminer:
         cluster: ClusterView,
         deadline: float | None = None,
         *,
-        cache: ExaminationCache | None = None,
+        progress: WaitProgress | None = None,
         sees: Callable[[str], bool] = always_visible,
         may_ask_why: Callable[[str], bool] = always_visible,
         unwanted: Callable[[], bool] = lambda: False,
     ) -> None:
         self._cluster = cluster
-        self._cache = cache or ExaminationCache()
-        self._past = PastGangs(cluster, self._cache)
+        self._progress = progress or WaitProgress()
         self._time_limit = CheckTimeLimit(deadline)
         self._sees = sees
         self._may_ask_why = may_ask_why
@@ -105,11 +141,12 @@ class WaitExaminer:
 
     def causes_of(self, rejections: Sequence[LoggedRejection]) -> dict[int, RejectionCause]:
         """Return the causes by the positions of `rejections`. A rejection that was not examined has none."""
-        self._explain(rejections)
-        found = (each.position for each in rejections if each.position in self._explained)
-        causes = {position: self._explained[position].cause for position in found}
-        self.codes.update(each.code for each in causes.values())
-        return causes
+        allowed = [each for each in rejections if self._is_allowed(each.gang)]
+        with self._reading() as reading:
+            causes = _recall_causes(allowed, reading)
+            self._explain([each for each in allowed if each.position not in causes], reading)
+        causes |= self._causes_found(allowed)
+        return self._render(allowed, causes)
 
     def newest_waits(self, wanted: RejectionFilter, *, before: int, until: int) -> Iterator[FoldedWait]:
         """Yield each wait whose last wanted rejection up to `until` precedes `before`, the newest first.
@@ -126,7 +163,8 @@ class WaitExaminer:
         for part in batched(
             (each for each in selected if each.position not in folded), _WAITS_AT_ONCE, strict=False
         ):
-            causes = self.causes_of(part)
+            self._explain_with_periods(part)
+            causes = self._render(part, self._causes_found(part))
             for rejection in (each for each in part if each.position not in folded):
                 row = self._row_around(rejection)
                 folded.update(each.position for each in row)
@@ -140,12 +178,48 @@ class WaitExaminer:
                 if is_on_page and (cause is None or is_wanted_cause(cause, wanted)):
                     yield FoldedWait(to_item(rejection, cause), len(shown), rfc3339_micro(shown[0].at))
 
-    def job_of(self, rejection: LoggedRejection) -> str | None:
-        """Return the subject of the gang's job; None if it is not examined. Ask in the order of the log."""
-        with suppress(_OutOfTime), left_out_if_unreadable():
-            self._require_time()
-            return self._past.owners_of(rejection).top.subject
-        return None
+    def jobs_of(self, rejections: Sequence[LoggedRejection]) -> dict[int, str]:
+        """Return the subjects of the jobs by the positions of `rejections`. Ask in the order of the log."""
+        jobs = {}
+        with suppress(_OutOfTime), self._reading() as reading:
+            for rejection in rejections:
+                self._require_time()
+                with left_out_if_unreadable():
+                    jobs[rejection.position] = reading.gangs.owners_of(rejection).top.subject
+        return jobs
+
+    @contextmanager
+    def _reading(self) -> Iterator[_Reading]:
+        cluster = self._cluster
+        settled = final_moment(cluster.log, cluster.clock.now())
+        head = cluster.log.head()  # after that, so that it has all events that are final
+        final = min(settled, Moment(head.position, LATEST))
+        present = Moment(head.position, max(present_time(cluster), head.at))
+        with remembering_reads(cluster.log), KeptResults(cluster, head.position) as kept:
+            yield _Reading(present, final, kept, PastGangs(cluster, kept), WaitCauses(cluster, present))
+
+    def _causes_found(self, rejections: Sequence[LoggedRejection]) -> dict[int, _Cause]:
+        explained = (each.position for each in rejections if each.position in self._explained)
+        return {position: self._explained[position].cause for position in explained}
+
+    def _render(
+        self, rejections: Sequence[LoggedRejection], causes: Mapping[int, _Cause]
+    ) -> dict[int, RejectionCause]:
+        rendered = {}
+        for rejection in (each for each in rejections if each.position in causes):
+            cause, audience = causes[rejection.position], Audience(rejection.namespace, self._sees)
+            self.codes.add(cause.code)
+            rendered[rejection.position] = RejectionCause(
+                position=cause.position,
+                object=cause.asked,
+                job=cause.job,
+                code=cause.code,
+                outlook=cause.outlook,
+                summary=audience.render(cause.summary),
+                detail=audience.render(cause.detail),
+                exact=cause.is_exact,
+            )
+        return rendered
 
     def _row_around(self, rejection: LoggedRejection) -> list[LoggedRejection]:
         """Return the gang's rejections in a row that have the period and the cause of this one."""
@@ -153,9 +227,11 @@ class WaitExaminer:
         if explained is None or rejection.stage is not Stage.SCHEDULING:
             return [rejection]
         of_gang = [each for each in explained.of_period if each.gang == rejection.gang]
-        self._explain(of_gang)
+        self._explain_with_periods(of_gang)
         known = (each for each in of_gang if each.position in self._explained)
-        rows = (list(row) for _, row in groupby(known, key=lambda each: self._explained[each.position].key))
+        rows = (
+            list(row) for _, row in groupby(known, key=lambda each: self._explained[each.position].cause.key)
+        )
         return next(
             (row for row in rows if row[0].position <= rejection.position <= row[-1].position), [rejection]
         )
@@ -171,21 +247,20 @@ class WaitExaminer:
             self.notes.add(LATE_NOTE)
             raise _OutOfTime
 
-    def _explain(self, rejections: Sequence[LoggedRejection]) -> None:
-        """Explain as many rejections as the time allows."""
+    def _explain_with_periods(self, rejections: Sequence[LoggedRejection]) -> None:
+        """Explain rejections without kept causes, which lack the other rejections of their period."""
         allowed = [each for each in rejections if self._is_allowed(each.gang)]
-        newest_first = sorted(allowed, key=attrgetter("position"), reverse=True)
+        if any(each.position not in self._explained for each in allowed):
+            with self._reading() as reading:
+                self._explain(allowed, reading)
+
+    def _explain(self, rejections: Sequence[LoggedRejection], reading: _Reading) -> None:
+        """Explain as many rejections as the time allows."""
+        newest_first = sorted(rejections, key=attrgetter("position"), reverse=True)
         unknown = (each for each in newest_first if each.position not in self._explained)
-        if all(each.position in self._explained for each in allowed):
-            return
-        cluster = self._cluster
-        settled = final_moment(cluster.log, cluster.clock.now())
-        head = cluster.log.head()  # after that, so that it has all events that are final
-        final = min(settled, Moment(head.position, LATEST))
-        reader = WaitCauses(cluster, Moment(head.position, max(present_time(cluster), head.at)))
-        with suppress(_OutOfTime), remembering_reads(cluster.log):
+        with suppress(_OutOfTime):
             for batch in self._in_batches(unknown):
-                self._explain_in_order(batch[::-1], reader, final)
+                self._explain_in_order(batch[::-1], reading)
 
     def _in_batches(self, rejections: Iterator[LoggedRejection]) -> Iterator[list[LoggedRejection]]:
         """Yield growing batches. At the pace of the last batch, each takes at most half of the time left."""
@@ -201,10 +276,8 @@ class WaitExaminer:
                 size = max(1, int(size * left / (2 * spent)))
             before = left
 
-    def _explain_in_order(
-        self, rejections: Sequence[LoggedRejection], reader: WaitCauses, final: Moment
-    ) -> None:
-        jobs = self._jobs_of(rejections, reader)
+    def _explain_in_order(self, rejections: Sequence[LoggedRejection], reading: _Reading) -> None:
+        jobs = self._find_jobs(rejections, reading)
         rejections = [each for each in rejections if each.position in jobs]
         waits: defaultdict[JobOutline, dict[int, Wait]] = defaultdict(dict)
         for rejection in rejections:
@@ -212,26 +285,26 @@ class WaitExaminer:
                 own, index = waits[job], job.index_at(rejection.position, rejection.at)
                 if index in job.waits:
                     own[index] = job.waits[index]
-        with self._cache.keeping_progress(self._cluster.log, waits, final) as with_bookmarks:
-            periods = reader.periods_of(with_bookmarks, self._require_time)
+        with self._progress.going_on(self._cluster.log, waits, reading.final) as with_bookmarks:
+            periods = reading.waits.periods_of(with_bookmarks, self._require_time)
         for rejection in (each for each in rejections if each.position not in self._explained):
-            owners, job = jobs[rejection.position]
+            job = jobs[rejection.position]
             period = None
-            if job is not None and periods[job].periods:
-                period = periods[job].period_at(rejection.position, rejection.at)
+            if job.outline is not None and periods[job.outline].periods:
+                period = periods[job.outline].period_at(rejection.position, rejection.at)
             with left_out_if_unreadable():
-                self._take_cause(rejection, owners, period)
+                self._take_cause(rejection, job, period, reading)
 
-    def _jobs_of(self, rejections: Sequence[LoggedRejection], reader: WaitCauses) -> dict[int, _Job]:
+    def _find_jobs(self, rejections: Sequence[LoggedRejection], reading: _Reading) -> dict[int, _Job]:
         """Return the jobs by the positions of rejections. Those that need a damaged event are left out."""
         jobs: dict[int, _Job] = {}
         by_name: dict[Ref, list[JobOutline]] = {}
         for rejection in (each for each in rejections if each.position not in jobs):
             self._require_time()
             with left_out_if_unreadable():
-                owners = self._past.owners_of(rejection)
+                owners = reading.gangs.owners_of(rejection)
                 if owners.job not in by_name:
-                    by_name[owners.job] = reader.jobs_named(owners.job)
+                    by_name[owners.job] = reading.waits.jobs_named(owners.job)
                     for job in by_name[owners.job]:
                         jobs |= {each.position: _Job(owners, job) for each in job.rejections}
                 begun = (
@@ -240,25 +313,44 @@ class WaitExaminer:
                 jobs.setdefault(rejection.position, _Job(owners, next(begun, None)))
         return jobs
 
-    def _take_cause(self, rejection: LoggedRejection, owners: Owners, period: Period | None) -> None:
+    def _take_cause(
+        self, rejection: LoggedRejection, job: _Job, period: Period | None, reading: _Reading
+    ) -> None:
         """Give the cause of a period to all its rejections. If it has none, examine this rejection alone."""
         of_period = [] if period is None else period.rejections
         if period is not None and period.opening is not None:
-            found, asked, is_exact = period.opening, owners.job.subject, period.doubt is None
+            found, asked, is_exact = period.opening, job.owners.job.subject, period.doubt is None
             sharing = [rejection, *(each for each in of_period if self._may_ask_why(each.gang))]
         else:
             self._require_time()
-            found, asked, is_exact = self._past.examine(rejection), rejection.gang, True
+            found, asked, is_exact = reading.gangs.examine(rejection), rejection.gang, True
             sharing = [rejection]
-        audience = Audience(rejection.namespace, self._sees)
-        cause = RejectionCause(
+        settled = job.end_of_wait(rejection)
+        is_final = settled < reading.final.now
+        cause = _Cause(
             position=start_of_decision(self._cluster.log, found.position) or found.position,
-            object=asked,
-            job=owners.top.subject,
+            asked=asked,
+            job=job.owners.top.subject,
             code=found.code,
             outlook=found.outlook,
-            summary=audience.render(found.summary),
-            detail=audience.render(found.detail),
-            exact=is_exact,
+            summary=found.summary,
+            detail=found.detail,
+            is_exact=is_exact,
+            key=found.cause_key,
+            present=None if is_final else reading.present.now,
         )
-        self._explained |= {each.position: _Explained(cause, found.cause_key, of_period) for each in sharing}
+        self._explained |= {each.position: _Explained(cause, of_period) for each in sharing}
+        if found.is_repeatable:
+            questions = map(question_about, sharing)
+            reading.kept.keep(cause, *questions, until=settled + LOOK_AHEAD_US if is_final else LATEST)
+
+
+def _recall_causes(rejections: Sequence[LoggedRejection], reading: _Reading) -> dict[int, _Cause]:
+    """Return the kept causes that still hold, by the positions of their rejections."""
+    positions = {question_about(each): each.position for each in rejections}
+    kept = reading.kept.recall_all(_Cause, positions)
+    return {
+        positions[question]: cause
+        for question, cause in kept.items()
+        if cause.present in (None, reading.present.now)
+    }

@@ -13,6 +13,7 @@ from ganger.cli.source.backends import open_question_backend
 from ganger.cli.source.namespace_hints import print_namespace_hints
 from ganger.interpreting.findings.finding import Stage
 from ganger.questions.notes import print_note
+from ganger.questions.open_cluster import may_write_caches
 from ganger.questions.settings import Settings
 from ganger.questions.targets import NameQuery
 lazy from ganger.cli.text.rejections import rejections_csv, render_rejections
@@ -83,7 +84,8 @@ def command(
         since=since, until=until, namespace=only_namespace, reason=reason, cause=cause, stage=stage
     )
     paging = Paging(limit=limit, newest_first=order == "newest")
-    with open_question_backend(settings, server) as questions:
+    writes_caches = server is None and may_write_caches(settings)
+    with open_question_backend(settings, server, writable=writes_caches) as questions:
         answer = questions.rejections(
             target, wanted, by=by, paging=paging, explain=bool(explain), deadline=deadline
         )

@@ -16,6 +16,7 @@ from ganger.why.checks.runner import findings_of
 from ganger.why.checks.scheduling.reserved_for_others import jobs_owning_pods
 from ganger.why.checks.shortage.holders import Occupants
 from ganger.why.checks.shortage.record import with_holders
+from ganger.why.outlook.node_uses import NodeUses
 from ganger.why.outlook.past_rivals import (
     MAX_FOLLOWED_EVENTS,
     NodeRivals,
@@ -28,6 +29,7 @@ from ganger.why.outlook.past_rivals import (
 __all__ = [
     "MAX_FOLLOWED_EVENTS",
     "NodeRivals",
+    "NodeUses",
     "Release",
     "Rivals",
     "findings_and_outlook",

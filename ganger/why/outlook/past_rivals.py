@@ -3,22 +3,20 @@
 The room is the scarcest resource on the nodes that the job could use, or else the quota of its cohort.
 """
 
-from collections.abc import Container, Iterable, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final, NamedTuple
 
-from ganger.domain import events as ev
 from ganger.domain.state.state import State
 from ganger.history.arrivals import LaterArrivals
 from ganger.interpreting.describing.contention import Contention
 from ganger.interpreting.workloads.jobs.lasting_kinds import is_daemon_set
 from ganger.interpreting.workloads.jobs.owners import owning_job_of
-from ganger.interpreting.workloads.lives.follower import PodFollower
-from ganger.interpreting.workloads.lives.pod_life import PodLife
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.quota_ledger import QuotaLedger, QuotaUse, flavors_at_admission
 from ganger.why.outlook.competing_jobs import scarcest_resource
+from ganger.why.outlook.node_uses import NodeUses
 from ganger.worker.cluster_view import ClusterView
 
 MAX_FOLLOWED_EVENTS: Final = 200_000
@@ -92,16 +90,17 @@ class Rivals:
 
 
 class NodeRivals:
-    """Collects the rivals of a wait from the time `since` on, while the caller folds `state`.
+    """Collects the rivals of a wait from the time `since` on, while the caller folds `state` and its `uses`.
 
     A job counts only while it is on a node that the waiting job could use at that time.
     """
 
-    def __init__(self, case: Case, state: State, contention: Contention, since: int) -> None:
+    def __init__(self, case: Case, state: State, uses: NodeUses, contention: Contention, since: int) -> None:
         self._cluster = case.cluster
         self._state = state
         self._contention = contention
-        self._users = _NodeUsers(state, contention, since)
+        self._uses = uses
+        self._first = state.position
         self._nodes = [(since, contention.nodes)]
         own = next(case.state.pending_pods_of(case.state.queue.entities[contention.entity]))
         self._own_job = owning_job_of(case.cluster.manifest_at(own.manifest)["metadata"])
@@ -116,27 +115,36 @@ class NodeRivals:
         if nodes != self._nodes[-1][1]:
             self._nodes.append((since, nodes))
 
-    def follow(self, event: ev.Event) -> None:
-        """Follow an event that the State already has."""
-        self._users.follow(event)
-
     def result(self, until: int) -> Rivals:
-        contention, users = self._contention, self._users
+        contention, every = self._contention, list(self._uses_of_resource())
         ends = [*(since for since, _ in self._nodes[1:]), until]
         uses = [
             part
             for (since, nodes), end in zip(self._nodes, ends, strict=True)
-            for use in users.uses
+            for use in every
             if use.place in nodes and use.job != contention.entity
             if (part := _part_of_use(use, since, end)) is not None
         ]
         later = LaterArrivals(self._cluster, self._state, contention.since, self._own_job)
-        others, is_cut_off = _uses_by_owner(self._cluster, uses, users.manifests, self._own_job, later)
+        first_manifests = {use.job: use.manifest for use in reversed(every)}
+        others, is_cut_off = _uses_by_owner(self._cluster, uses, first_manifests, self._own_job, later)
         rivals = _rivals_from_uses(others, until, contention.resource)
         rivals.releases = [each for each in _releases_in(others) if each.position]
         rivals.nodes = frozenset().union(*(nodes for _, nodes in self._nodes))
         rivals.is_cut_off = is_cut_off
         return rivals
+
+    def _uses_of_resource(self) -> Iterator[_CapacityUse]:
+        contention, (began, _) = self._contention, self._nodes[0]
+        for use in self._uses.since(self._first):
+            pod = use.version_at(self._first)
+            if amount := pod.shape.requested(contention.resource):
+                is_new = use.began > self._first
+                since = max(use.assigned, began) if is_new else began
+                is_later = is_new and contention.is_overtaken_by(use.created_us, use.priority)
+                yield _CapacityUse(
+                    pod.gang, use.node, amount, since, is_later, pod.uid, pod.manifest, use.end
+                )
 
 
 def _part_of_use(use: _CapacityUse, since: int, until: int) -> _CapacityUse | None:
@@ -145,56 +153,6 @@ def _part_of_use(use: _CapacityUse, since: int, until: int) -> _CapacityUse | No
     has_ended_before = use.end is not None and use.end[1] <= since
     has_begun_after = use.since >= until > since
     return None if has_ended_before or has_begun_after else replace(use, since=max(use.since, since), end=end)
-
-
-class _NodeUsers:
-    """Collects the uses of a contested resource from the time `since` on, while the caller folds `state`.
-
-    A Pod's life says when it had room, and the State what it requests. `manifests` has a position by job.
-    """
-
-    def __init__(self, state: State, contention: Contention, since: int) -> None:
-        self.uses: list[_CapacityUse] = []
-        self.manifests: dict[str, int] = {}
-        self._state = state
-        self._contention = contention
-        self._since = since
-        self._open_uses: dict[str, _CapacityUse] = {}
-        self._follower = PodFollower(state.observed)
-        for pod in state.pods.values():
-            if not pod.terminal and pod.spec.shape.requested(contention.resource):
-                life = self._follower.add_stored_pod(pod, state.at)
-                if life.has_room:
-                    self._begin_use(life, is_new=False)
-
-    def follow(self, event: ev.Event) -> None:
-        """Follow an event that the State already has."""
-        life = self._follower.apply(event)
-        if life is None:
-            return
-        is_open = life.uid in self._open_uses
-        if life.has_room and not is_open:
-            self._begin_use(life, is_new=True)
-        elif is_open and not life.has_room:
-            self._open_uses.pop(life.uid).end = event.position, life.left or event.at
-        if life.left is not None:
-            self._follower.forget(life)
-
-    def _begin_use(self, life: PodLife, *, is_new: bool) -> None:
-        state = self._state
-        pod = state.pods[life.key]
-        amount = pod.spec.shape.requested(self._contention.resource)
-        if not amount:
-            return
-        job = pod.subject if pod.group is None else state.entity_name(pod)
-        since = max(life.assigned or 0, self._since) if is_new else self._since
-        is_later = is_new and self._contention.is_overtaken_by(pod.created_us, pod.spec.priority)
-        uid = ((pod.group and state.group_of(job)) or pod).uid
-        use = self._open_uses[life.uid] = _CapacityUse(
-            job, life.node, amount, since, is_later, uid, pod.manifest
-        )
-        self.uses.append(use)
-        self.manifests.setdefault(job, pod.manifest)
 
 
 def _uses_by_owner(

@@ -5,7 +5,7 @@ import pytest
 import ganger
 from ganger.audit.all_periods.pages import PeriodFilter, list_periods
 from ganger.audit.all_periods.shared_list import SharedPeriodList
-from ganger.audit.periods import waits
+from ganger.audit.periods import examination, waits
 from ganger.audit.periods.periods import JobOutline, periods_of_jobs
 from ganger.audit.periods.wording import render_life
 from ganger.audit.rejection_causes.waits import WaitExaminer
@@ -65,8 +65,10 @@ def live(sqlite_store):
 def examined(monkeypatch):
     """The positions at which `why` was asked, in order."""
     positions = []
-    examine = waits.examine
-    monkeypatch.setattr(waits, "examine", lambda case: positions.append(case.state.position) or examine(case))
+    examine = examination.examine
+    monkeypatch.setattr(
+        examination, "examine", lambda case: positions.append(case.state.position) or examine(case)
+    )
     return positions
 
 
@@ -331,14 +333,14 @@ def test_rejection_does_not_count_in_a_period_that_time_alone_begins_after_it(sq
     record = Advising(sqlite_store, node("n1", gpu=8))
     record.see(job("p", group="g"), group("g", 2))
     record.see(refused(job("p", group="g")), after_us=0)
-    rejected, examine = record.clock.now(), waits.examine
+    rejected, examine = record.clock.now(), examination.examine
     record.see(node("without-gpus"), after_us=7_200 * SECOND)
 
     def with_patience_of_a_minute(case):
         outlook = Outlook.WAITING if case.now - rejected < 60 * SECOND else Outlook.UNKNOWN
         return examine(case)._replace(outlook=outlook, cause_key=outlook, needs_change=False)
 
-    monkeypatch.setattr(waits, "examine", with_patience_of_a_minute)
+    monkeypatch.setattr(examination, "examine", with_patience_of_a_minute)
     first, second = periods_of_jobs([outline(record, "PodGroup/default/g")])[0].periods
 
     assert [each.position for each in first.rejections] == [second.position]

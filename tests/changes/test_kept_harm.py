@@ -8,7 +8,7 @@ import pytest
 
 from ganger.changes import stuck_jobs
 from ganger.changes.listing import list_changes
-from ganger.changes.past_harm import PastHarm
+from support.stores.kept_results import without_kept_results
 from ganger.counterfactuals import search_budget
 from ganger.domain.events import NotWatched
 from ganger.domain.kube.times import SECOND
@@ -46,15 +46,20 @@ def calls_of(owner, name):
     return patch.object(owner, name, autospec=True, side_effect=getattr(owner, name))
 
 
-def count_examinations(cluster, past, **question):
+def fresh_changes(*arguments, **question):
+    with without_kept_results():
+        return list_changes(*arguments, **question)
+
+
+def count_examinations(cluster, **question):
     """Check the answer, and return how many jobs it has examined."""
     with calls_of(stuck_jobs, "_examine") as examine:
-        answer = list_changes(cluster, past=past, **question)
-    assert answer == list_changes(cluster, **question)
+        answer = list_changes(cluster, **question)
+    assert answer == fresh_changes(cluster, **question)
     return examine.call_count
 
 
-def ask_at_random(cluster, past, random):
+def ask_at_random(cluster, random):
     """Ask with a random period, reader and deadline. A whole answer must be that of a fresh search."""
     head = cluster.log.head().position
     start = cluster.log.position_before_start() + 1
@@ -64,18 +69,17 @@ def ask_at_random(cluster, past, random):
     hidden = random.choice(["\0", "\0", "Node/", "Job/", "Pod/"])
     question = {"with_harmless": True, "sees": lambda subject: not subject.startswith(hidden)}
     steps = iter(range(random.randrange(3000)))
-    list_changes(cluster, *period, past=past, unwanted=lambda: next(steps, None) is None, **question)
-    assert list_changes(cluster, *period, past=past, **question) == list_changes(cluster, *period, **question)
+    list_changes(cluster, *period, unwanted=lambda: next(steps, None) is None, **question)
+    assert list_changes(cluster, *period, **question) == fresh_changes(cluster, *period, **question)
 
 
 @pytest.mark.parametrize("seed", range(rounds(1, full=20)))
 def test_earlier_questions_readers_and_further_events_change_no_answer(sqlite_store, seed):
     random = Random(seed)
     record = ChangingCluster(sqlite_store, *map(node_of, POOLS))
-    past = PastHarm()
     for step, _ in enumerate(play(record, random)):
         if step % 4 == 1:
-            ask_at_random(record.cluster, past, random)
+            ask_at_random(record.cluster, random)
 
 
 @pytest.mark.slow
@@ -87,12 +91,11 @@ def test_nor_do_they_in_a_week_with_stops_gaps_and_a_prune(sqlite_store, seed):
         week = Week(sqlite_store, Random(seed))
     else:
         week = WeekOfOperations(sqlite_store, Random(seed), random.sample(LOSSES, k=1))
-    past = PastHarm()
     settle = week._settle
 
     def ask():
         cluster = Cluster.open(sqlite_store, "default", clock=VirtualClock(week.cluster.now * SECOND))
-        ask_at_random(cluster, past, random)
+        ask_at_random(cluster, random)
         return cluster
 
     def settle_and_ask(*seconds):
@@ -109,67 +112,54 @@ def test_nor_do_they_in_a_week_with_stops_gaps_and_a_prune(sqlite_store, seed):
 
 def test_past_wait_is_examined_once_while_the_period_moves_and_its_operation_ends(sqlite_store):
     record = record_past_wait(sqlite_store)
-    past = PastHarm()
-    assert count_examinations(record.cluster, past) == 1
+    assert count_examinations(record.cluster) == 1
 
     record.wait(HOUR_US)
     record.put(GOOD_NODE)
 
-    assert count_examinations(record.cluster, past, sees=lambda subject: "Node/" not in subject) == 0
-    assert count_examinations(record.cluster, past) == 0
-    (cordon,) = list_changes(record.cluster, past=past).operations
+    assert count_examinations(record.cluster, sees=lambda subject: "Node/" not in subject) == 0
+    assert count_examinations(record.cluster) == 0
+    (cordon,) = list_changes(record.cluster).operations
     assert cordon.taken_back is not None
 
 
 def test_another_log_is_examined_anew(sqlite_store, tmp_path):
-    past = PastHarm()
-    count_examinations(record_past_wait(sqlite_store, {"gpu": 7}).cluster, past)
+    count_examinations(record_past_wait(sqlite_store, {"gpu": 7}).cluster)
     with closing(open_new_store(tmp_path / "other.db")) as other:
-        assert count_examinations(record_past_wait(other, {"gpu": 6}).cluster, past) == 1
+        assert count_examinations(record_past_wait(other, {"gpu": 6}).cluster) == 1
 
 
 def test_prune_ends_the_results(sqlite_store):
     cluster = record_past_wait(sqlite_store).cluster
-    past = PastHarm()
-    count_examinations(cluster, past)
+    count_examinations(cluster)
     prune(cluster, 2)
-    assert count_examinations(cluster, past) == 1
+    assert count_examinations(cluster) == 1
 
 
 @pytest.mark.parametrize(("minutes_ago", "expected"), [(1, 0), (60, 1)])
 def test_gap_ends_the_results_after_its_beginning(sqlite_store, minutes_ago, expected):
     record = record_past_wait(sqlite_store)
-    past = PastHarm()
-    count_examinations(record.cluster, past)
+    count_examinations(record.cluster)
     now = record.clock.now()
     gap = NotWatched(
         cause="stopped", kinds=("pods",), lost=True, since=now - minutes_ago * 60 * SECOND, until=now
     )
     record.cluster.append_observed([gap])
-    assert count_examinations(record.cluster, past) == expected
+    assert count_examinations(record.cluster) == expected
 
 
 @pytest.mark.parametrize("step", ["_examine", "_blame"])
 def test_result_of_an_error_is_not_kept(sqlite_store, monkeypatch, step):
     cluster = record_past_wait(sqlite_store).cluster
-    past = PastHarm()
     monkeypatch.setattr(search_budget, "SURVIVED_ERRORS", (ZeroDivisionError,))
     with patch.object(stuck_jobs, step, side_effect=ZeroDivisionError):
-        assert list_changes(cluster, past=past).unexamined
-    assert count_examinations(cluster, past) == 1
-
-
-def test_memory_is_bounded(sqlite_store):
-    results = PastHarm(max_bytes=10_000).results_for(ChangingCluster(sqlite_store, GOOD_NODE).cluster.log)
-    for number in range(10):
-        results.keep("x" * 3_000, number, 0)
-    assert [number for number in range(10) if results.recall(str, number, 0)] == [7, 8, 9]
+        assert list_changes(cluster).unexamined
+    assert count_examinations(cluster) == 1
 
 
 def test_stops_are_read_again_only_after_an_event_of_their_job(sqlite_store):
     played = PlayedCluster(sqlite_store, Random(1), node_count=6)
     job = BatchJob(played, "train")
-    past = PastHarm()
 
     def count_readings():
         played.wait(600)
@@ -177,9 +167,9 @@ def test_stops_are_read_again_only_after_an_event_of_their_job(sqlite_store):
         played.wait(0)
         cluster = Cluster.open(sqlite_store, "default", clock=VirtualClock(played.now * SECOND))
         with calls_of(stops._StopReader, "read") as read:
-            answer = list_changes(cluster, past=past)
+            answer = list_changes(cluster)
         assert answer.any_hurt
-        assert answer == list_changes(cluster)
+        assert answer == fresh_changes(cluster)
         return read.call_count
 
     played.wait(3600)
