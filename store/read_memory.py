@@ -124,6 +124,9 @@ class ReadMemory:
 class _NoMemory:
     """Stands in for a ReadMemory outside of `remembering_reads`: each answer comes from the store."""
 
+    def read_ahead(self, _subjects: Iterable[str], _until: int, /) -> None:
+        return
+
     def positions_of(self, _subject: str, _after: int, _until: int | None, /) -> Sequence[int] | None:
         return None
 

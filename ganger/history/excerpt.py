@@ -16,6 +16,7 @@ from ganger.history.lookup.find import with_date_of_cut
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.times.present import present_time
 from ganger.store.chain import StoredEvent
+from ganger.store.read_memory import memory_of
 from ganger.worker.cluster_view import ClusterView
 lazy from ganger.history.declared_waits import DeclaredWait, declared_waits_of, with_declared_waits
 lazy from ganger.history.job_subjects import subjects_of_job
@@ -138,6 +139,8 @@ class Excerpt:
             return iter(sorted({*own, *(each for each in below if each.position > after)}))
         if kind is not None:
             return stored_events_of(log, kind, self.ref.key, after=after, until=last)
+        if last <= self.cluster.position:  # the checks of `why` will ask for these histories again and again
+            memory_of(log).read_ahead(self.subjects, last)
         found = {
             event.position: event for _, event in log.events_with_their_subject(self.subjects, until=last)
         }

@@ -28,10 +28,10 @@ def errors(request, monkeypatch):
     by_name = {"train": KeyError("other-tenant")}
 
     def with_errors(function):
-        def fail_or_call(case):
+        def fail_or_call(case, *more):
             if case.ref.name in by_name:
                 raise by_name[case.ref.name]
-            return function(case)
+            return function(case, *more)
 
         return fail_or_call
 

@@ -33,8 +33,8 @@ def test_repeats_and_later_readers_need_no_further_question(sqlite_store, monkey
     for others in (1, 2, 3):
         record.see(refused(pod("big", cpu="9"), lacks_cpu(1, others)))
     asked = []
-    findings_of = asking.findings_of
-    monkeypatch.setattr(asking, "findings_of", lambda case: asked.append(case) or findings_of(case))
+    ask = asking.cause_and_outlook
+    monkeypatch.setattr(asking, "cause_and_outlook", lambda case: asked.append(case) or ask(case))
     progress = WaitProgress()
 
     items = explained(record.cluster, progress=progress)
@@ -242,7 +242,7 @@ def test_cause_names_the_node_that_cannot_be_used(sqlite_store):
 def test_failed_check_is_named_and_spares_the_list(sqlite_store, monkeypatch):
     record = Advising(sqlite_store, node("n1"), refused(pod("big", cpu="9")))
     monkeypatch.setattr("ganger.counterfactuals.search_budget.SURVIVED_ERRORS", (Exception,))
-    monkeypatch.setattr(asking, "findings_of", lambda _: 1 / 0)
+    monkeypatch.setattr(asking, "cause_and_outlook", lambda _: 1 / 0)
 
     (item,) = explained(record.cluster)
 

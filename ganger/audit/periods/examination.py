@@ -23,9 +23,8 @@ from ganger.interpreting.findings.headline import main_detail_of
 from ganger.interpreting.findings.shortage import Horizon, Obstacle
 from ganger.store.chain import StoredEvent
 from ganger.store.log_reader import LogReader
-from ganger.why.answer.concluding import figured_findings_and_prospect
 from ganger.why.case.case import SCHEDULED_KINDS, Case
-from ganger.why.checks.runner import findings_of
+from ganger.why.doors.audit import case_for_cause, cause_and_outlook
 from ganger.why.waiting.failed_checks import CheckGuard
 from ganger.worker.cluster_copy import ClusterCopy, SubjectIndex
 from ganger.worker.cluster_view import ClusterView
@@ -61,7 +60,7 @@ class Examination(NamedTuple):
     """What `why` says at `position` and the time `at`, for no reader yet.
 
     `outlook` is None if the job has started. `findings` begin with the cause, and need not name the holders
-    of a shortage. They have no remedies.
+    of a shortage, or be complete beside it. They have no remedies.
     """
 
     position: int
@@ -142,12 +141,14 @@ def examine_once(case: Case, kept: KeptResults) -> Examination:
 
 
 def examine(case: Case) -> Examination:
-    """Return what `why` says. If a check fails, that failure is the cause."""
+    """Return what `why` says. If a check fails, that failure is the cause.
+
+    The jobs of one moment share their work through the Case's State, so no other thread may use that.
+    """
     position = case.state.position
     with CheckGuard(case.ref) as guard:
-        seen = as_its_attempt_saw_it(case)
-        findings, prospect = figured_findings_and_prospect(seen, findings_of(seen))
-        outlook = None if prospect is None else prospect.outlook
+        seen = case_for_cause(as_its_attempt_saw_it(case))
+        findings, outlook = cause_and_outlook(seen)
         found = Examination.of_findings(position, case.now, findings or [NO_CAUSE], outlook)
         return found._replace(exposure=exposure_of(seen, found.findings[0], outlook))
     assert guard.failure is not None

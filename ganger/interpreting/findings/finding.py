@@ -1,7 +1,7 @@
 """A finding: the cause that stops a job at one stage, and the remedies for it."""
 
 import enum
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Final
 
 import msgspec
@@ -282,6 +282,8 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     objects: tuple[Ref, ...] = ()
     said: Quoted | None = None
     agrees: bool | None = None
+    compare: Callable[[], bool | None] | None = None
+    """Computes `agrees`, if that was put off. It works only until the Case's State changes."""
     remedies: tuple[Remedy, ...] = ()
     not_judged: tuple[str, ...] = ()
     absent: tuple[Ref, ...] = ()
@@ -313,6 +315,11 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     @property
     def stage(self) -> Stage:
         return Stage(self.code.partition(".")[0])
+
+    @property
+    def agreement(self) -> bool | None:
+        """The value of `agrees`, even if that was put off."""
+        return self.agrees if self.compare is None else self.compare()
 
     @property
     def facts(self) -> tuple[Phrase, ...]:

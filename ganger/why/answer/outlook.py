@@ -113,7 +113,7 @@ def lasting_cause_first(case: Case, findings: Sequence[Finding], prospect: Prosp
         return list(findings)  # those Pods are still on the copy, where their check does not run
     endless = endless_jobs_in_the_way(case, findings)
     counterpart = prospect.counterpart_in(findings)
-    lasting = counterpart or replace(prospect.remains, remedies=(), said=None, agrees=None)
+    lasting = counterpart or replace(prospect.remains, remedies=(), said=None, agrees=None, compare=None)
     if isinstance(prospect.remains.shortage, QuotaShortage):
         lasting = lasting.with_shortage(_with_services_apart(case, prospect.remains.shortage))
     elif prospect.remains.shortage is not None:

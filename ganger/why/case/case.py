@@ -63,6 +63,8 @@ class Case:
     """Set for a next run: its scheduler exists, and its unmodelled rules have let the last run start."""
     has_passed_dry_run: bool = False
     """Set if the real API server has completed the new Pods of a submitted job, so it adds nothing more."""
+    wants_only_cause: bool = False
+    """Set if no remedies and no details beside the cause are needed: see `answer/only_cause.py`."""
 
     @cached_property
     def job(self) -> JobView:
@@ -236,6 +238,7 @@ class Case:
             tests_next_pod=self.tests_next_pod,
             has_run_before=self.has_run_before,
             has_passed_dry_run=self.has_passed_dry_run,
+            wants_only_cause=self.wants_only_cause,
         )
 
     def after_edits(self, edits: Sequence[Edit]) -> Case | None:

@@ -65,11 +65,11 @@ class _Step(NamedTuple):
     is_last: bool = False
 
 
-def findings_of(case: Case) -> list[Finding]:
-    """Run all checks, and return their findings, the headline first."""
+def findings_of(case: Case, *, before: Stage | None = None) -> list[Finding]:
+    """Run all checks, or those `before` a stage, and return their findings, the headline first."""
     if case.cached(has_succeeded_earlier):
         return []
-    run = _Run(case, run_stage_checks(case))
+    run = _Run(case, run_stage_checks(case, before))
     findings = [each for stage in run.checks.values() for of_check in stage.values() for each in of_check]
     for step in _STEPS:
         if step.applies(case, findings):

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterable, Sequence
+from itertools import takewhile
 
 from msgspec.structs import replace
 
@@ -20,9 +21,10 @@ type _SharedFindings = dict[Check, Sequence[Finding] | None]
 """The findings of each check that equal jobs can reuse; None if each job must run it."""
 
 
-def run_stage_checks(case: Case) -> dict[Stage, FindingsByCheck]:
+def run_stage_checks(case: Case, before: Stage | None = None) -> dict[Stage, FindingsByCheck]:
     """Run the checks of each stage that can block the job, or take the findings of an equal job."""
-    return {stage: _run_or_reuse_stage_checks(case, stage) for stage in _relevant_stages(case)}
+    stages = takewhile(lambda stage: stage is not before, _relevant_stages(case))
+    return {stage: _run_or_reuse_stage_checks(case, stage) for stage in stages}
 
 
 def _relevant_stages(case: Case) -> list[Stage]:

@@ -9,6 +9,7 @@ from ganger.interpreting.findings.finding import Finding, Outlook
 from ganger.store.errors import DamagedEvent
 from ganger.store.skipped_damage import skip_or_raise
 from ganger.why.answer.concluding import shown_findings_and_prospect
+from ganger.why.answer.only_cause import case_for_cause, cause_and_outlook
 from ganger.why.answer.outlook import with_holders_of_shortages
 from ganger.why.answer.shown_stops import render_stops
 from ganger.why.case.case import Case
@@ -32,6 +33,8 @@ __all__ = [
     "NodeUses",
     "Release",
     "Rivals",
+    "case_for_cause",
+    "cause_and_outlook",
     "findings_and_outlook",
     "findings_as_shown",
     "findings_with_holders",

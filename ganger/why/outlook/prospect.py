@@ -100,10 +100,12 @@ class Prospect(NamedTuple):
 def prospect_of(case: Case, findings: Sequence[Finding]) -> Prospect:
     """Return whether waiting helps a job that has not started. `findings` must not be empty."""
     key = Prospect, case.ref, findings[0].code
-    return case.cached_for_all_jobs(lambda _: _find_prospect(case, with_reported_cause(case, findings)), key)
+    return case.cached_for_all_jobs(lambda _: find_prospect(case, findings), key)
 
 
-def _find_prospect(case: Case, findings: Sequence[Finding]) -> Prospect:
+def find_prospect(case: Case, findings: Sequence[Finding]) -> Prospect:
+    """Compute `prospect_of` without keeping the result, for findings that may be incomplete."""
+    findings = with_reported_cause(case, findings)
     job, main = case.job, findings[0]
     if main.stage in (Stage.CREATION, Stage.SCHEDULING) and enough_pods_are_bound(case):
         main = next((each for each in findings if each.stage is Stage.STARTUP), main)
@@ -168,7 +170,7 @@ def _is_under_way(cause: Finding, findings: Sequence[Finding]) -> bool:
 
 def is_certain(cause: Finding, findings: Sequence[Finding]) -> bool:
     """Whether the cluster does not contradict `cause`, and nothing at its stage is unknown or under way."""
-    if cause.agrees is False or cause.is_unmodelled or cause.may_fit:
+    if cause.is_unmodelled or cause.may_fit or cause.agreement is False:
         return False
     if cause.never and cause.stage is not Stage.SCHEDULING:
         return True
@@ -198,6 +200,8 @@ def _is_one_of_few_jobs(case: Case) -> bool:
     """For many jobs of a State, the full copy that they share is cheaper than a small copy for each."""
     if case.shared is not None:
         return case.shared.has_few_jobs
+    if case.wants_only_cause:
+        return True  # whichever jobs were examined before it
     return case.ref == case.cached_for_all_jobs(lambda _: case.ref, _is_one_of_few_jobs)
 
 
@@ -243,10 +247,6 @@ def findings_left(after: Case, before: Sequence[Finding]) -> list[Finding]:
 def prospect_on(later: Case, before: Sequence[Finding]) -> Prospect:
     left = findings_left_for_job_alone(later, before)
     if (cause := next((each for each in left if each.needs_change), None)) is None:
-        # A scheduler that names the lack of room which ganger finds has no objection of its own.
-        is_confirmed = later.has_run_before or any(
-            each.agrees and each.is_blocking and each.stage is Stage.SCHEDULING for each in before
-        )
         # A NodePool that may add the nodes is enough, unless its autoscaler leaves the Pods unanswered.
         is_ignored = any(each.code == Code.SCHEDULING_NODE_COMING and each.is_unmodelled for each in before)
         doubts = (
@@ -256,7 +256,7 @@ def prospect_on(later: Case, before: Sequence[Finding]) -> Prospect:
             and (
                 is_ignored or each.not_judged
                 if each.code == Code.SCHEDULING_NODE_COMING
-                else not is_confirmed or UNREAD_PODS in each.not_judged
+                else UNREAD_PODS in each.not_judged or not _is_confirmed(later, before)
             )
         )
         doubt = next(doubts, None)
@@ -267,6 +267,12 @@ def prospect_on(later: Case, before: Sequence[Finding]) -> Prospect:
     return (
         _first_stuck(_prospect_of_cause_on(later, left, each) for each in _causes_after(cause, left)) or found
     )
+
+
+def _is_confirmed(later: Case, before: Sequence[Finding]) -> bool:
+    """A scheduler that names the lack of room which ganger finds has no objection of its own."""
+    refusals = (each for each in before if each.is_blocking and each.stage is Stage.SCHEDULING)
+    return later.has_run_before or any(each.agreement for each in refusals)
 
 
 def _prospect_of_cause_on(later: Case, left: Sequence[Finding], cause: Finding) -> Prospect:

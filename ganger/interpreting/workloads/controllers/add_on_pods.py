@@ -7,10 +7,18 @@ import re
 from collections.abc import Iterable
 from typing import Final
 
+from ganger.domain.objects import Pod
+from ganger.domain.state.state import State
+
 _APP_LABELS: Final = ("app.kubernetes.io/name", "app.kubernetes.io/component", "app", "k8s-app")
 _CLOUD_PREFIX: Final = re.compile("^(?:aws|azure|clusterapi|gce|magnum)-")
 """The chart of Cluster Autoscaler begins the application's name with the cloud provider."""
 _SYSTEM_PRIORITY: Final = 2_000_000_000
+
+
+def pods_with_key_like(state: State, programs: re.Pattern[str]) -> list[Pod]:
+    """Return the Pods with one of `programs` in their namespace or name. It is quick among many Pods."""
+    return [state.pods[key] for key in filter(programs.search, state.pods)]
 
 
 def is_add_on_pod(

@@ -7,7 +7,7 @@ from typing import Any, Final
 from ganger.domain.kube.kinds import POD
 from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
-from ganger.interpreting.workloads.controllers.add_on_pods import is_add_on_pod
+from ganger.interpreting.workloads.controllers.add_on_pods import is_add_on_pod, pods_with_key_like
 from ganger.interpreting.workloads.jobs.per_state import once_per_state
 from ganger.interpreting.workloads.read_kinds.events import KUBE_EVENT
 from ganger.interpreting.workloads.read_kinds.node_pools import NODE_POOL
@@ -23,10 +23,11 @@ _PROGRAM: Final = re.compile("cluster-autoscaler|karpenter")
 @once_per_state
 def autoscalers_with_signs(state: State) -> tuple[str, ...]:
     """Return the names of the autoscalers that nodes, Pods, Events or NodePools show."""
-    nodes = map(state.nodes.facts, state.nodes.names())
-    keys = {key for node in nodes for key in (*node.labels, *(each.key for each in node.taints))}
+    nodes = list(map(state.nodes.facts, state.nodes.names()))
+    keys = {taint.key for node in nodes for taint in node.taints}.union(*(node.labels for node in nodes))
     hints = set(_key_prefixes(keys))
-    hints.update(pod.name for pod in state.bound_pods() if is_autoscaler_pod(pod))
+    bound = (pod for pod in pods_with_key_like(state, _PROGRAM) if pod.node is not None and not pod.terminal)
+    hints.update(pod.name for pod in bound if is_autoscaler_pod(pod))
     hints.update(each["by"] or "" for each in manifests_of_kind(state, KUBE_EVENT))
     if is_redacted(state):
         hints.update(key for pod in state.bound_pods() for key, _ in pod.labels if key.startswith("("))

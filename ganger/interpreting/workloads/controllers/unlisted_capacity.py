@@ -43,7 +43,7 @@ def unlimited_resource_edits(state: State, resources: Iterable[str]) -> list[Cha
 
 @once_per_state
 def allocatable_resource_names(state: State) -> frozenset[str]:
-    return frozenset(name for node in state.nodes.names() for name in state.nodes.facts(node).allocatable)
+    return frozenset[str]().union(*(state.nodes.facts(node).allocatable for node in state.nodes.names()))
 
 
 @once_per_state

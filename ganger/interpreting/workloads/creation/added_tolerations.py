@@ -7,11 +7,14 @@ Else, if a Pod lacks the toleration, the plugin is off. Without either sign, tha
 """
 
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from functools import partial
 from itertools import chain
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
+import msgspec
+
+from ganger.domain.caches import bounded_cache
 from ganger.domain.kube.job_indexes import JOB_NAME
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.taints import Taint, Toleration, is_taint_tolerated, parse_taint, parse_toleration
@@ -135,12 +138,11 @@ def _judge_plugin(state: State, resource: str, until: int) -> bool | None:
             else:
                 last_without = max(last_without, pod.created_us)
     since = sorted((pod for pod in having if pod.created_us > last_without), key=lambda pod: -pod.created_us)
-    readers = [
-        reader for reader in readers_in(state).values() if state.read_objects.get(reader.declared.name)
-    ]
+    jobs = {reader: state.read_objects.get(reader.declared.name) for reader in readers_in(state).values()}
+    kinds = {reader: objects for reader, objects in jobs.items() if objects}
     tried = set()
     for pod in since:
-        if (found := _guess_job_by_name(state, readers, pod)) is None or found[1].arrival in tried:
+        if (found := _guess_job_by_name(kinds, pod)) is None or found[1].arrival in tried:
             continue
         if _template_lacks_toleration(*found, pod, added):
             return True
@@ -151,7 +153,7 @@ def _judge_plugin(state: State, resource: str, until: int) -> bool | None:
 
 
 def _guess_job_by_name(
-    state: State, readers: Sequence[JobReader], pod: Pod
+    kinds: Mapping[JobReader, Mapping[str, ReadObject]], pod: Pod
 ) -> tuple[JobReader, ReadObject] | None:
     """Find a Pod's job by name prefix, and return it with its reader; None if absent or ambiguous.
 
@@ -162,8 +164,7 @@ def _guess_job_by_name(
         return None
     named = labels.get(JOB_NAME) or labels.get("job-name")
     while "/" in (key := key.rpartition("-")[0]):
-        kinds = ((reader, state.read_objects[reader.declared.name].get(key)) for reader in readers)
-        if jobs := [(reader, job) for reader, job in kinds if job is not None]:
+        if jobs := [(reader, job) for reader, objects in kinds.items() if (job := objects.get(key))]:
             is_certain = len(jobs) == 1 and named in (None, key.partition("/")[2])
             return jobs[0] if is_certain else None
     return None
@@ -171,20 +172,37 @@ def _guess_job_by_name(
 
 def _template_lacks_toleration(reader: JobReader, job: ReadObject, pod: Pod, added: Toleration) -> bool:
     """Whether the Pod was made from its job's current templates, and none could supply the toleration."""
-    manifest = job.manifest
+    templates = _read_templates(reader, job.body, added)
+    if not templates.lack_toleration:
+        return False
+    if templates.created_us is None:
+        return job.arrival < pod.arrival
+    return templates.created_us <= pod.created_us
+
+
+class _Templates(NamedTuple):
+    """Whether a job's templates have needed a toleration since the job's creation, and cannot supply it."""
+
+    lack_toleration: bool
+    created_us: int | None = None
+
+
+@bounded_cache(4096, key_bytes=4096)
+def _read_templates(reader: JobReader, body: bytes, added: Toleration) -> _Templates:
+    manifest = msgspec.json.decode(body)
     metadata = ManifestSection(manifest).at("metadata")
     try:
-        created, is_edited = metadata.time("creationTimestamp"), metadata.number("generation", 1) > 1
-        is_older = job.arrival < pod.arrival if created is None else created <= pod.created_us
-        if not is_older or (is_edited and reader.declared.name != "Job.batch"):
-            return False  # the template of a Job cannot change while it has Pods
+        created = metadata.time("creationTimestamp")
+        is_edited = metadata.number("generation", 1) > 1
+        if is_edited and reader.declared.name != "Job.batch":  # a Job with Pods cannot change its template
+            return _Templates(lack_toleration=False)
         specs = [
             ManifestSection(role.template or {}).at("spec").fields
             for role in reader.parse_job(manifest).roles
         ]
-        could_give = (
-            not spec or spec.get("runtimeClassName") or added in _tolerations_in(spec) for spec in specs
-        )
-        return not any(could_give) and any(added.key in _requested_extended_resources(spec) for spec in specs)
+        if any(not spec or spec.get("runtimeClassName") or added in _tolerations_in(spec) for spec in specs):
+            return _Templates(lack_toleration=False)
+        is_needed = any(added.key in _requested_extended_resources(spec) for spec in specs)
     except ValueError, AttributeError, TypeError:
-        return False  # an invalid job shows nothing, and `why` explains what is wrong with it
+        return _Templates(lack_toleration=False)  # an invalid job shows nothing, and `why` explains its fault
+    return _Templates(is_needed, created)

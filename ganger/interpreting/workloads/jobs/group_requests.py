@@ -164,12 +164,24 @@ def facts_in_cluster(
 
     `workloads` returns those of the job's namespace, by name.
     """
+    return with_groups_in_cluster(with_unchecked_fields(facts, manifest), version, workloads)
+
+
+def with_unchecked_fields(facts: JobFacts, manifest: Mapping[str, Any]) -> JobFacts:
+    """Do the part of `facts_in_cluster` that needs only the job's manifest."""
     facts = facts._replace(
         unchecked=(*unchecked_clauses(manifest), *facts.unchecked),
         unchecked_paths=(*unchecked_paths(manifest), *facts.unchecked_paths),
     )
     if facts.may_be_unread_gang or has_unread_gang(manifest):
         return facts._replace(groups=(), joins=None, may_be_unread_gang=True)
+    return facts
+
+
+def with_groups_in_cluster(
+    facts: JobFacts, version: ClusterVersion, workloads: Callable[[], Mapping[str, Mapping[str, Any]]]
+) -> JobFacts:
+    """Do the rest of `facts_in_cluster`, after `with_unchecked_fields`."""
     if facts.joins is not None:
         return _with_joined_group(facts, facts.joins, version, workloads())
     return _with_own_groups(facts, version)

@@ -16,7 +16,7 @@ from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.objects import Group, Pod
 from ganger.domain.state.gating import is_in_gang_of_its_label
 from ganger.domain.state.state import State
-from ganger.interpreting.workloads.jobs.group_requests import facts_in_cluster
+from ganger.interpreting.workloads.jobs.group_requests import with_groups_in_cluster, with_unchecked_fields
 from ganger.interpreting.workloads.jobs.job_groups import GroupSlot, slot_of
 from ganger.interpreting.workloads.jobs.manifests import ManifestSection, fault_of
 from ganger.interpreting.workloads.jobs.owner_lookup import ManifestsAt, OwnerLookup
@@ -33,6 +33,7 @@ from ganger.interpreting.workloads.jobs.reader import (
 )
 from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader, CronJobReader
 from ganger.interpreting.workloads.jobs.registry import readers_in
+from ganger.interpreting.workloads.jobs.stored_jobs import parse_stored_job
 from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.interpreting.workloads.read_kinds.objects import is_kind_read
 
@@ -280,7 +281,7 @@ def _read_job_part(state: State, manifests_at: ManifestsAt, node: JobNode) -> Jo
     if node.read is None:
         is_gone = is_kind_read(state, reader.declared, node.ref.namespace)
         return part._replace(problem="it does not exist or was not saved" if is_gone else "it was not read")
-    manifest = node.read.manifest
+    manifest, facts = parse_stored_job(reader, node.read.body)
     version = str(manifest.get("apiVersion") or "").rpartition("/")[2]
     doubt = "its owner references form a cycle" if node.is_in_cycle else ""
     known = reader.declared.kind.versions
@@ -288,8 +289,10 @@ def _read_job_part(state: State, manifests_at: ManifestsAt, node: JobNode) -> Jo
         doubt = f"its version {version} is unknown, and was read as {known[0]}"
     try:
         whole = manifest if node.children else reader.with_referenced_objects(manifest, state)
+        if facts is None or whole is not manifest:
+            facts = with_unchecked_fields(reader.parse_job(whole), whole)
         workloads = partial(StoredWorkloads, state, manifests_at, node.ref.namespace)
-        facts = facts_in_cluster(reader.parse_job(whole), whole, state.kubernetes_version, workloads)
+        facts = with_groups_in_cluster(facts, state.kubernetes_version, workloads)
         return part._replace(manifest=whole, facts=facts, problem=doubt)
     except ValueError as error:
         problem = "; ".join(filter(None, (str(error), doubt)))

@@ -192,6 +192,10 @@ class QueuedWorkload:
 
     @property
     def should_search_remedies(self) -> bool:
+        return self.is_detailed and not self.case.wants_only_cause
+
+    @property
+    def is_detailed(self) -> bool:
         return self.case.level > 0 and self.case.shared is None
 
     @property

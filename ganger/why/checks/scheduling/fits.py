@@ -219,9 +219,8 @@ def _reason_to_doubt_refusal(unit: SchedulingUnit) -> UnknownReason | None:
     if unlisted := unit.reported.resources_left_to_extender:
         text = f"an extender of {unit.scheduler} seems to manage {first_few(unlisted)}, which no node lists"
         return UnknownReason(f"{text}, so ganger cannot see how much is free", (CauseKind.PLUGIN.value,))
-    if not unit.dry_run.agrees_with_scheduler and CauseKind.PLUGIN in map(
-        classify_reason, unit.reported.unmodelled_refusal_reasons
-    ):
+    names_plugin = CauseKind.PLUGIN in map(classify_reason, unit.reported.unmodelled_refusal_reasons)
+    if names_plugin and not unit.dry_run.agrees_with_scheduler:  # the comparison loads an earlier State
         text = "its scheduler names a plugin or an extender that ganger does not model"
         return UnknownReason(text, (CauseKind.PLUGIN.value,))
     return None

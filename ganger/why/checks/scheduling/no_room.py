@@ -1,6 +1,7 @@
 """Pods that were tried and refused: no node has room, the attempt failed, or victims have to end first."""
 
 from collections.abc import Collection, Iterable, Iterator
+from functools import partial
 
 from msgspec.structs import replace
 
@@ -22,6 +23,7 @@ from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
 from ganger.why.checks.check import Check
+from ganger.why.checks.scheduling.agreement import with_agreement
 from ganger.why.checks.scheduling.evictions import (
     is_preemption_overdue,
     is_preemption_withheld,
@@ -134,11 +136,12 @@ class PodsDoNotFitCheck(Check):
             clauses=clauses,
             members=members,
             said=unit.reported.refusal_quote,
-            agrees=None if unit.is_scheduled_by_ganger else _agrees_with_scheduler(unit),
             is_unmodelled=analysis.cause is None or analysis.cause.kind is CauseKind.PLUGIN,
         )
         finding = with_cause_of_refusal(case, _with_uncreated_followers_clause(unit, finding), analysis)
         finding = _with_code_of_obstacle(case, finding)
+        if not unit.is_scheduled_by_ganger:
+            finding = with_agreement(case, finding, partial(_agrees_with_scheduler, unit))
         if finding.summary != summary and finding.shortage is None and unit.group is None:
             finding = _with_affected_pods_clause(case, number, finding)
         if code == Code.SCHEDULING_MEMBERS and len({pod.spec.scheduler for pod in unit.pods}) > 1:

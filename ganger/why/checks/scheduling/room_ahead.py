@@ -1,6 +1,7 @@
 """Whether there is room for a job that has not come to the scheduler yet."""
 
 from collections.abc import Iterator
+from functools import partial
 from typing import Final
 
 from msgspec.structs import replace
@@ -29,6 +30,7 @@ from ganger.why.case.dry_run import DryRunCycle
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
 from ganger.why.checks.check import Check
+from ganger.why.checks.scheduling.agreement import with_agreement
 from ganger.why.checks.scheduling.scheduler_rules import scheduler_rule_findings
 from ganger.why.checks.scheduling.unplaced_pods import with_cause_of_refusal
 lazy from ganger.why.case.kueue.placing import node_restricting_flavors
@@ -135,7 +137,7 @@ def _planned_pods_fit_findings(case: Case, status: Effect) -> Iterator[Finding]:
     else:
         analysis = dry_run.refusal_analysis if dry_run else _analyze_refusal(case, opinion)
         finding = _with_cause(case, _no_room_finding(case, plan, opinion, status), analysis)
-        yield replace(finding, agrees=_agreement_with_queue(dry_run))
+        yield with_agreement(case, finding, partial(_agreement_with_queue, dry_run))
 
 
 def _decide_plan(plan: PlannedJob) -> DryRunDecision | None:

@@ -1,6 +1,5 @@
 """The room on each node: now, at best, and if it were empty. Arrays have one element for each node."""
 
-from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cached_property
 from typing import Final, NamedTuple
@@ -25,8 +24,8 @@ from ganger.why.checks.shortage.unlisted import UnlistedResources
 
 CORDONED: Final = NodeTrait("is", "cordoned")
 _UNLIMITED: Final = 1_000_000
-type _RowsByShape = dict[PodShape, list[int]]
-"""The row of each Pod's node, by the Pod's shape."""
+type _RowsOfEqualPods = Sequence[tuple[PodShape, list[int]]]
+"""For Pods with equal requests: the shape of one of them, and the row of each Pod's node."""
 
 
 class NodeAccess(NamedTuple):
@@ -142,7 +141,7 @@ class NodeCapacity:
                 return unlisted.unused(resource, Horizon.NOW, only=(*self.daemons, *self.own))
             return np.minimum(unlisted.unused(resource, horizon), unlisted.supplies[resource].limit_in(usage))
         if usage is None or resource not in usage.columns.column:
-            return _without_requests(self.after_daemons(resource), resource, self._rows_by_shape(self.own))
+            return _without_requests(self.after_daemons(resource), resource, self._rows_of(self.own))
         return usage.free(usage.columns.column[resource])
 
     def _unused_now(self, resource: str) -> AmountArray:
@@ -160,27 +159,30 @@ class NodeCapacity:
         return column
 
     @cached_property
-    def _daemon_rows(self) -> _RowsByShape:
-        return self._rows_by_shape(self.daemons)
+    def _daemon_rows(self) -> _RowsOfEqualPods:
+        return self._rows_of(self.daemons)
 
-    def _rows_by_shape(self, pods: Sequence[Pod]) -> _RowsByShape:
-        rows: _RowsByShape = defaultdict(list)
+    def _rows_of(self, pods: Sequence[Pod]) -> _RowsOfEqualPods:
+        """Each Pod of a DaemonSet has a shape of its own, since that names its node."""
+        by_requests: dict[object, tuple[PodShape, list[int]]] = {}
         row_of = self.columns.row
         for pod in pods:
             if (row := row_of.get(pod.node or "")) is not None:
-                rows[pod.spec.shape].append(row)
-        return rows
+                shape = pod.spec.shape
+                _, rows = by_requests.setdefault(shape.requests, (shape, []))
+                rows.append(row)
+        return list(by_requests.values())
 
     def _count_pods(self, shape: PodShape, free: dict[str, AmountArray]) -> AmountArray:
         limits = [(amounts, request_of(shape, resource)) for resource, amounts in free.items()]
         return count_pods_that_fit_per_node(limits, self.access(shape).allowed * _UNLIMITED)
 
 
-def _without_requests(amounts: AmountArray, resource: str, pods: _RowsByShape) -> AmountArray:
+def _without_requests(amounts: AmountArray, resource: str, pods: _RowsOfEqualPods) -> AmountArray:
     if not pods:
         return amounts
     left = amounts.tolist()
-    for shape, rows in pods.items():
+    for shape, rows in pods:
         request = request_of(shape, resource)
         for row in rows:
             left[row] -= request

@@ -338,6 +338,8 @@ def _limit_range_default_clauses(case: Case, names: tuple[str, ...]) -> Iterator
 
 def _with_jobs_to_wait_for(queued: QueuedWorkload, queue: ClusterQueue, finding: Finding) -> Finding:
     """Add to `finding` which jobs must end to free enough quota."""
+    if queued.case.wants_only_cause:
+        return finding
     if not (should_examine_other_jobs(queued.case) and finding.is_contention):
         return finding
     tree, flavors = (

@@ -72,7 +72,7 @@ def _make_row(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade)
         pair,
         is_too_large,
         queued.own_reserved_workloads,
-        queued.should_search_remedies,
+        queued.is_detailed,
     )
     shared, holders = queued.case.cached_for_all_jobs(find_limit_and_holders, alike)
     return QuotaRow(
@@ -160,7 +160,7 @@ def _describe_idle_workload(queued: QueuedWorkload, workload: KueueWorkload) -> 
         return "being evicted"
     if pending := [name for name, state in workload.checks.items() if state != "Ready"]:
         return f"waits for AdmissionCheck {pending[0]}"
-    if not queued.should_search_remedies:
+    if not queued.is_detailed:
         return ""  # only a detailed answer reads the Pods of other jobs
     phases = {pod.phase for pod in queued.queues.pods_of(workload.key) if not pod.terminal}
     return "but none of its Pods runs" if phases and "Running" not in phases else ""

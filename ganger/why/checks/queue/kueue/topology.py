@@ -99,7 +99,7 @@ def _domain_shortage(queued: QueuedWorkload) -> NodeShortage | None:
     """Count the room on the nodes. That needs a copy of the cluster, so the equal jobs of a list share it."""
     case, workload = queued.case, queued.workload
     is_listed = case.shared is not None and case.forked_at is None
-    if not (is_listed or queued.should_search_remedies):
+    if not (is_listed or queued.is_detailed):
         return None
     alike = _domain_shortage, workload.queue, repr(workload.pod_sets)
     return representative_case(case).cached(lambda _: find_kueue_domain_shortage(case, Horizon.NOW), alike)
