@@ -3,8 +3,9 @@
 from collections.abc import Callable, Mapping
 
 from ganger.audit.periods.periods import JobOutline, JobPeriods
+from ganger.audit.periods.shared_pass import cut_waits
 from ganger.audit.periods.sweep import Sweep
-from ganger.audit.periods.waits import Wait, cut_waits
+from ganger.audit.periods.waits import Wait
 from ganger.audit.story.past_job import PastJob
 from ganger.domain.kube.phrase import Ref
 from ganger.history.change_ranges import ChangeRanges

@@ -7,8 +7,9 @@ from collections.abc import Callable, Collection
 from typing import Final
 
 from ganger.audit.periods.bookmarks import Bookmarks
+from ganger.audit.periods.shared_pass import find_final_triggers
 from ganger.audit.periods.sweep import Sweep
-from ganger.audit.periods.waits import Wait, find_final_triggers
+from ganger.audit.periods.waits import Wait
 from ganger.history.change_ranges import ChangeRanges
 from ganger.history.times.moments import Moment
 from ganger.worker.cluster_view import ClusterView

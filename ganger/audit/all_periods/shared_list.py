@@ -130,6 +130,17 @@ class SharedPeriodList:
         self._examine(roster, sorted(outdated, key=lambda each: (each.arrivals[0], each.ref)), after)
         return [each for name in names for each in self._examined[name].entries if after < each.place <= last]
 
+    def end_of_step(self, after: int, is_wanted: Callable[[str], bool], at_least: int) -> int | None:
+        """Return the position by which `at_least` unexamined jobs have arrived; None if fewer follow `after`.
+
+        Each step is a pass through the log, so a step is as large as all earlier ones together.
+        """
+        names = self._roster_from(min(after, self._progress.head)).active_after(after)
+        new = (each for each in names if each not in self._examined and is_wanted(each.ref.namespace))
+        arrivals = sorted(each.arrivals[0] for each in new if each.arrivals[0] > after)
+        count = max(at_least, len(self._examined))
+        return arrivals[count] if count < len(arrivals) else None
+
     def _read_progress(self) -> _Progress:
         cluster = self.cluster
         clock, present = cluster.clock.now(), present_time(cluster)  # first, so that no event is missing

@@ -2,7 +2,7 @@
 
 import enum
 from collections.abc import Iterable
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from ganger.domain import events as ev
 from ganger.domain.kube.pod_shape import PodShape
@@ -11,6 +11,17 @@ from ganger.domain.state.state import State
 from ganger.interpreting.findings.codes import Trait
 from ganger.interpreting.findings.finding import Effect, Finding, Outlook, Stage
 from ganger.why.case.case import Case
+
+_MOVES_OF_PODS: Final = (
+    ev.NodesHeld,
+    ev.PodAssumed,
+    ev.PodBound,
+    ev.PodDeleted,
+    ev.PodEvicted,
+    ev.PodGroupDeleted,
+    ev.PodNominated,
+    ev.PodPlaced,
+)
 
 
 class Reach(enum.IntEnum):
@@ -72,6 +83,13 @@ class Exposure(NamedTuple):
             )
             for shape in self.shapes
         )
+
+
+def may_hit(payload: ev.Payload) -> bool:
+    """Return False for an event that is within the reach of no Exposure."""
+    if isinstance(payload, ev.PodUpdated):
+        return payload.node is not None
+    return isinstance(payload, _MOVES_OF_PODS)
 
 
 def _node_left(state: State, payload: ev.Payload) -> str | None:

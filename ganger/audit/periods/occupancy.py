@@ -46,7 +46,7 @@ class Occupancy:
         self._marks = {state.position}
         self._stays: dict[str, _Stay] = {}
         self._open: dict[str, _Touch] = {}
-        self._changes: list[_Touch] = []
+        self.changes: list[_Touch] = []
 
     def expect(self, event: ev.Event) -> None:
         """Note an event before the State gets it."""
@@ -59,7 +59,7 @@ class Occupancy:
         for gang, touch in self._open.items():
             self._stays[gang] = _stay_of(self._state, gang)
             if self._stays[gang] != touch.before:
-                self._changes.append(touch)
+                self.changes.append(touch)
         self._open.clear()
         self._marks.add(self._state.position)
 
@@ -69,7 +69,7 @@ class Occupancy:
     def changes_since(self, mark: int) -> Iterator[tuple[Moment, frozenset[str]]]:
         """Yield when and on which nodes each stay began to differ from that at `mark`, the oldest first."""
         seen = set()
-        for touch in self._changes[bisect(self._changes, mark, key=attrgetter("position")) :]:
+        for touch in self.changes[bisect(self.changes, mark, key=attrgetter("position")) :]:
             stay = self._stays[touch.gang]
             if touch.gang not in seen and stay != touch.before:
                 yield Moment(touch.position, touch.at), touch.before.nodes | stay.nodes

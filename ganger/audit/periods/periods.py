@@ -19,9 +19,10 @@ from ganger.audit.periods.examination import Examination, case_of_excerpt
 from ganger.audit.periods.job_needs import RelevantChanges, reasons_of
 from ganger.audit.periods.log_times import LogTimes
 from ganger.audit.periods.rest_of_tree import lasting_changes_of_tree, root_above
+from ganger.audit.periods.shared_pass import cut_waits
 from ganger.audit.periods.sweep import BURST_US, Sweep
 from ganger.audit.periods.victims import PreemptionReports, reported_victims, victims_of_attempts
-from ganger.audit.periods.waits import Wait, WaitPart, cut_waits
+from ganger.audit.periods.waits import Wait, WaitPart
 from ganger.audit.refusals.reader import RefusalReader
 from ganger.domain import events as ev
 from ganger.domain.kube.times import LATEST

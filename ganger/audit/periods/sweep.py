@@ -69,6 +69,11 @@ class Sweep:
             follow(self._fold_next(state, occupancy, until))
         occupancy.mark()
 
+    def count_changes_of_stays(self) -> int:
+        """Return how often the Pods that stay have changed since the State was loaded."""
+        assert self._loaded is not None
+        return len(self._loaded[1].changes)
+
     def changes_of_stays(self, after: int, until: int) -> Iterator[tuple[Moment, frozenset[str]]]:
         """Fold up to `until`, and yield when and where the Pods that stay have changed since `after`.
 

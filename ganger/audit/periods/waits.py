@@ -13,14 +13,12 @@ No examination passes over an attempt that has other reasons, so each rejection 
 If a trigger of another job has changed nothing, the next such trigger is put off until `CALM_US` have passed,
 or until the job is rejected. After `MAX_EXAMINATIONS`, the examinations move apart, so that their number
 grows only with the logarithm of the wait's length. The same holds after `MAX_FOLLOWED_EVENTS`, from where
-other jobs are not followed.
+other jobs are not followed. `shared_pass.py` leads many waits through the log at once.
 """
 
-from collections import deque
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from itertools import takewhile
-from operator import attrgetter
 from typing import Final, NamedTuple
 
 from ganger.audit.kept_results import KeptResults
@@ -38,8 +36,7 @@ from ganger.history.history import MAX_PAUSE_US
 from ganger.history.times.decisions import end_of_decision, start_of_decision
 from ganger.history.times.moments import Moment
 from ganger.interpreting.findings.codes import Code, Trait, codes_with
-from ganger.store.errors import DamagedEvent
-from ganger.store.skipped_damage import left_out_if_unreadable, skip_or_raise
+from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.why.case.case import Case
 from ganger.why.doors.audit import MAX_FOLLOWED_EVENTS
 
@@ -98,82 +95,7 @@ class _Appointment(NamedTuple):
     is_foreign: bool = False
 
 
-def cut_waits(
-    sweep: Sweep, waits: Iterable[Wait], give_way: Callable[[], None] = lambda: None
-) -> list[list[WaitPart]]:
-    """Return the parts of each wait. The waits can be of many jobs: they share one pass through the log.
-
-    `give_way` is called before each step, and can end the work with an exception.
-    """
-    lists = RecordedLists(sweep.cluster.log)
-    with KeptResults(sweep.cluster) as kept:
-        followers = [_Follower(wait, sweep, lists, kept) for wait in waits]
-        _follow_to_their_ends(sweep, followers, give_way)
-    return [each.parts for each in followers]
-
-
-def _follow_to_their_ends(sweep: Sweep, followers: Sequence[_Follower], give_way: Callable[[], None]) -> None:
-    ahead = deque(sorted(followers, key=attrgetter("due")))
-    begun: list[_Follower] = []
-    while ahead or begun:
-        give_way()
-        first = min([*begun, *([ahead[0]] if ahead else [])], key=attrgetter("due"))
-        listeners = [each for each in begun if each.listens]
-        if listeners and sweep.position is not None and sweep.position < first.due:
-            stops = (each.next_stop_after(sweep.position) for each in listeners)
-            _fold_burst(sweep, min([first.due, *stops]), listeners)
-            continue
-        if ahead and first is ahead[0]:
-            begun.append(ahead.popleft())
-        first.visit()
-        if first.is_done:
-            begun.remove(first)
-
-
-def find_final_triggers(
-    sweep: Sweep, waits: Iterable[Wait], final: Moment, give_way: Callable[[], None]
-) -> list[bool]:
-    """Return whether each wait has a trigger between its last bookmark and `final`, and move that bookmark.
-
-    No job is examined, and the sweep does not pass `final`.
-    """
-    lists, kept = RecordedLists(sweep.cluster.log), KeptResults(sweep.cluster)
-    followers = []
-    for wait in waits:
-        followers.append(_Follower(wait, sweep, lists, kept))
-        give_way()
-    joining = (each for each in followers if each.joins_at is not None and not each.has_final_trigger)
-    ahead = deque(sorted((each for each in joining if each.due < final.position), key=attrgetter("due")))
-    listeners: list[_Follower] = []
-    while ahead or (listeners and sweep.position != final.position):
-        until = ahead[0].due if ahead else final.position
-        if listeners and sweep.position != until:
-            _fold_burst(sweep, until, listeners)
-            listeners = [each for each in listeners if each.listens]
-            give_way()
-        else:
-            listeners.append(ahead.popleft())
-            listeners[-1].visit()
-    return [each.has_final_trigger for each in followers]
-
-
-def _fold_burst(sweep: Sweep, until: int, listeners: Sequence[_Follower]) -> None:
-    def follow(event: ev.Event) -> None:
-        for each in listeners:
-            each.follow(event)
-
-    try:
-        sweep.fold_burst(until, follow)
-    except DamagedEvent as damage:
-        skip_or_raise(damage)
-        for each in listeners:
-            each.stop_listening()
-        return
-    for each in listeners:
-        each.look_at_burst()
-
-
-class _Follower:
+class WaitFollower:
     """Follows one wait. It needs a `visit` at the position `due`, and while it `listens`, each event."""
 
     def __init__(self, wait: Wait, sweep: Sweep, lists: RecordedLists, kept: KeptResults) -> None:
