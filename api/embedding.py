@@ -10,6 +10,7 @@ from ganger.api.auth.policy_setup import access_policy_from_options
 from ganger.api.auth.server_options import AccessOptions
 from ganger.api.clusters import Clusters
 from ganger.api.local_clients import LocalClientGuard
+from ganger.audit.all_periods.keeper import keep_periods_in_background
 from ganger.report.caches import fill_caches_in_background
 from ganger.store.engine import open_store
 from ganger.worker.clocks import SystemClock
@@ -53,6 +54,7 @@ class _Backend:
             opening.callback(clusters.close)
             if not read_only:
                 opening.enter_context(fill_caches_in_background(store))
+                opening.enter_context(keep_periods_in_background(store))
             self._resources = opening.pop_all()
         atexit.register(self.close)  # else the next process would wait for the workers' leases to expire
         return clusters, policy

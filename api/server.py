@@ -26,6 +26,7 @@ from ganger.api.local_clients import LocalClientGuard
 from ganger.api.monitoring.recorder_metrics import RecorderMetrics
 from ganger.api.monitoring.scheduler_metrics import register_scheduler_metrics
 from ganger.api.monitoring.space_metrics import SpaceMetrics
+from ganger.audit.all_periods.keeper import keep_periods_in_background
 from ganger.record.progress import RecorderProgress
 from ganger.report.caches import fill_caches_in_background
 from ganger.schedule.scheduler_metrics import SchedulerMetrics
@@ -98,6 +99,7 @@ def serve(
         fills_caches = not read_only and recorder is None  # a recorder in this process fills them
         with (
             fill_caches_in_background(store) if fills_caches else nullcontext(),
+            keep_periods_in_background(store) if fills_caches else nullcontext(),
             watch_space(store) if fills_caches else nullcontext(space) as watch,
         ):
             if watch is not None:

@@ -2,7 +2,7 @@
 
 import asyncio
 from functools import partial
-from typing import Annotated, Final
+from typing import Annotated, Final, Literal
 
 from fastapi import APIRouter, Header, Query, Request
 from fastapi.responses import Response
@@ -37,6 +37,7 @@ from ganger.domain.kube.times import LATEST, SECOND, rfc3339_micro
 from ganger.history.cursors import require_unpruned
 from ganger.history.selection import EventSelection, parse_period, parse_time_field
 from ganger.history.times.moments import MOMENT_FORMS, Moment, is_relative_time
+from ganger.interpreting.workloads.lives.activity import PeriodActivity
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster_view import ClusterView
 
@@ -57,6 +58,10 @@ class PeriodQuery(BaseModel):
     until: str | None = Field(None, description=f"up to and including this time: {MOMENT_FORMS}")
     namespace: str | None = Field(None, description="only this namespace")
     labelSelector: str | None = Field(None, description="only jobs with these labels: team=ml")  # noqa: N815
+    activity: PeriodActivity | Literal[""] | None = Field(
+        None, description="only periods with this activity, such as `waiting`, and no ends of jobs"
+    )
+    wide: bool = Field(default=False, description="add each period's length, and its job's GPUs and queue")
     after: int = Field(0, ge=0, description="only items after this position")
     cursor: str | None = Field(
         None, description="go on from the `cursor` of an earlier page, instead of `after`"
@@ -76,6 +81,8 @@ class PeriodQuery(BaseModel):
             until=self.until,
             namespace=self.namespace,
             label_selector=self.labelSelector,
+            activity=self.activity or None,
+            wide=self.wide,
             can_see_namespace=None if access.sees_all else access.can_see_namespace,
             sees=make_visibility_predicate(request.scope),
             may_ask_why=make_why_predicate(request),

@@ -52,6 +52,7 @@ HELP_SECTIONS: Mapping[str, Mapping[str, str]] = {
         "get": "Print objects as a table, JSON or YAML.",
         "history": "Print all events and scheduling attempts of an object.",
         "rejections": "List the rejections of gangs and Pods with their causes, or count them.",
+        "periods": "List the waits and runs of jobs, each wait with its length and its cause.",
         "replay": "Repeat every scheduling decision of a log and compare the results.",
         "why": "Explain why a job has not started, or why a Pod or a group is not scheduled.",
     },

@@ -103,12 +103,22 @@ class ClusterQuestions(NamesRightForm, ABC):
             )
 
     def story(
-        self, name: str, *, namespace: str | None = None, since: When | None = None, until: When | None = None
+        self,
+        name: str,
+        *,
+        namespace: str | None = None,
+        since: When | None = None,
+        until: When | None = None,
+        uid: str | None = None,
     ) -> StoryPage:
-        """Return a job's condensed history: one item for each wait, with its length and cause."""
+        """Return a job's condensed history: one item for each wait, with its length and cause.
+
+        If the name was used again, `uid` selects one of its jobs.
+        """
         with self._locked_backend_and_query(name, namespace) as (questions, target):
             period = _parse_period(since, until)
-            _, story = questions.story(target, HistoryQuestion(since=period.since, until=period.until))
+            question = HistoryQuestion(since=period.since, until=period.until, uid=uid)
+            _, story = questions.story(target, question)
         return story
 
     @overload
@@ -194,11 +204,16 @@ class ClusterQuestions(NamesRightForm, ABC):
         """List the waits, runs and ends of all jobs, or of those in `namespace`, in the order of the log.
 
         `since` also lists the periods that were under way then. `label_selector` is as in `kubectl get -l`.
+        The page's `rows()` has the periods as a table.
         """
         with silence_cli_output():
             period = _parse_period(since, until)
         wanted = PeriodFilter(
-            since=period.since, until=period.until, namespace=namespace, label_selector=label_selector
+            since=period.since,
+            until=period.until,
+            namespace=namespace,
+            label_selector=label_selector,
+            wide=True,
         )
         with self._locked_backend() as questions:
             return questions.periods(wanted)

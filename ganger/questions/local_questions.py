@@ -13,6 +13,7 @@ from ganger.store.skipped_damage import skipping_damage
 from ganger.worker.cluster_view import ClusterView
 lazy from ganger.audit.all_periods.items import PeriodPage
 lazy from ganger.audit.all_periods.pages import PeriodFilter, list_periods
+lazy from ganger.audit.all_periods.rows import PeriodRows
 lazy from ganger.audit.all_periods.shared_list import SharedPeriodList
 lazy from ganger.audit.rejection_causes.waits import WaitExaminer
 lazy from ganger.audit.rejection_items import RejectionCounts, RejectionPage
@@ -32,6 +33,7 @@ lazy from ganger.questions.history_question import (
     read_event_page,
     read_story_page,
 )
+lazy from ganger.questions.period_question import PeriodQuestion, read_period_rows
 lazy from ganger.questions.requested_changes import WhatIfOptions
 lazy from ganger.queue.listing import queue_listing_of
 lazy from ganger.quota.listing import QuotaListing
@@ -244,6 +246,16 @@ class LocalQuestions:
         since = resolve_local_time(self.cluster, wanted.since, "--since")
         wanted = replace(wanted, since=since, until=resolve_local_time(self.cluster, wanted.until, "--until"))
         return list_periods(SharedPeriodList(self.cluster, is_complete=True), wanted).page
+
+    def period_rows(self, target: NameQuery | None, question: PeriodQuestion) -> PeriodRows:
+        """Return the periods as rows. A `target` has its own namespace."""
+        since = resolve_local_time(self.cluster, question.since, "--since")
+        until = resolve_local_time(self.cluster, question.until, "--until")
+        question = replace(question, since=since, until=until)
+        if target is not None:
+            job = resolve_history_target(self.cluster, target)
+            question = replace(question, namespace=job.namespace, job=job)
+        return read_period_rows(self.cluster, question)
 
     @skipping_damage()
     def whatif(self, asked: WhatIfOptions) -> WhatIf:

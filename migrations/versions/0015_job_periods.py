@@ -1,4 +1,4 @@
-"""The caches of the audit: the examinations of jobs, a row for each period, and how far those are complete."""
+"""The caches of the audit: the examinations of jobs, a row for each period, and how far those go."""
 
 from collections.abc import Sequence
 

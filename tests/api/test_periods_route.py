@@ -356,3 +356,15 @@ def test_group_that_follows_its_pods_at_once_gives_its_labels(live, read):
     live.apply(job("g-0", group="g")).wait(2).apply(with_metadata(group("g", 1), labels={"of": "group"}))
 
     assert states(read("labelSelector=of%3Dgroup")) == [("g", "waiting"), ("g", "running")]
+
+
+def test_activity_selects_the_waits_and_wide_adds_their_figures(api, live, read):
+    live.apply(job("done", 100), group("short", 2), job("short-0", group="short")).wait(600)
+    assert {state for _, state in states(read("activity="))} == {"waiting", "running", "succeeded"}
+    assert "wide" not in read()["items"][0]
+
+    (item,) = read("activity=waiting&wide=true")["items"]
+
+    assert item["job"] == "PodGroup/default/short"
+    assert item["wide"] == {"seconds": 780, "teardown": False, "gpus": 8, "queue": None}
+    assert api.client.get(f"{PERIODS}?activity=wait").status_code == 400

@@ -26,6 +26,7 @@ QUESTIONS = {
     "disagreements": "-f",
     "history": "podgroup second -f",
     "rejections": "-f",
+    "periods": f"--until {END} -f",
     "changes": f"--all --until {END} -f",
     "timeline": f"--until {END} -f",
     "diff": "--since 5 --until 15 -f",

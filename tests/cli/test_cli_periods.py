@@ -1,66 +1,138 @@
-"""Every command that takes a period takes `--since 2h` and `--until 1h`."""
+"""`ganger periods`, and the table that it fills."""
 
-from collections.abc import Iterator
-from pathlib import Path
+import csv
+import json
+import sqlite3
+from contextlib import closing
 
 import pytest
 
-from ganger.worker.clocks import SystemClock
-from support.commands.agent import in_process
-from support.commands.cli_world import Ganger, MemoryCluster
+from ganger import open as open_cluster
+from ganger.audit.all_periods import entries
+from ganger.audit.all_periods.rows import PeriodRow
+from ganger.store.tables import job_periods
 from support.objects.build import node, pod
-from support.running.threaded_server import serving
+from support.paths import DATA, REPO
 
-REMOTE = ["history no/n1", "timeline -o json", "diff", "report -o json", "log export", "changes -o json"]
+INCIDENT = str(REPO / "examples/incidents/too-few-gpus.jsonl")
+KUEUE = str(DATA / "recordings/clusters/foreign/kueue/preempted.jsonl.zst")
+
+
+def in_store(statement):
+    with closing(sqlite3.connect("ganger.db", autocommit=True)) as database:
+        return database.execute(statement).fetchall()
+
+
+def rows_of(result):
+    assert result.code == 0, result.err
+    return json.loads(result.out)["items"]
 
 
 @pytest.fixture
-def hourly(folder: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[MemoryCluster]:
-    """A cluster with a new Pod in each of four hours. Commands have its time."""
-    memory_cluster = MemoryCluster(folder).apply(node("n1", gpu=8))
-    for number in range(4):
-        memory_cluster.apply(pod(f"p{number}", gpu=1)).wait(3600)
-    monkeypatch.setattr(SystemClock, "now", lambda _: memory_cluster.clock.now())
-    yield memory_cluster
-    memory_cluster.store.close()
+def imported(ganger):
+    assert ganger("log", "import", INCIDENT).code == 0
 
 
-@pytest.mark.slow(one_in=4)
-@pytest.mark.parametrize("line", [*REMOTE, "disagreements", "plan --workers 1 --policy gpu"])
-def test_since_and_until_accept_an_age_without_a_minus_sign(
-    ganger: Ganger, hourly: MemoryCluster, line: str
-) -> None:
-    answer = ganger(*line.split(), "--since", "2.5h", "--until", "30m")
-    assert "--since" not in answer.err
-    assert answer == ganger(*line.split(), "--since=-150m", "--until=-30m")
-    said = ganger.error(*line.split(), "--since", "2x")
-    assert "--since" in said
-    assert "'2x' must be a position (120), a time" in said
+def test_the_table_has_the_columns_of_a_row():
+    assert job_periods.columns.keys() == ["cluster", "id", *PeriodRow.__struct_fields__]
 
 
-@pytest.mark.slow(one_in=6)
-@pytest.mark.parametrize("line", REMOTE)
-def test_since_and_until_give_the_same_output_from_server_and_store(
-    ganger: Ganger, hourly: MemoryCluster, line: str
-) -> None:
-    words = *line.split(), "--since", "150m", "--until", "30m"
-    with serving(hourly) as url:
-        assert ganger(*words, "--server", url).out == ganger(*words).out != ""
-    assert ganger(*words).out != ganger(*line.split(), "--since", "90m").out
+def test_table_and_csv_are_as_in_the_golden_file(ganger, golden):
+    words = ("periods", "-A", "-f", INCIDENT)
+    golden("periods", ganger(*words).out + ganger(*words, "-o", "csv").out)
 
 
-@pytest.mark.slow(one_in=3)
-@pytest.mark.parametrize("line", ["timeline -o json", "diff", "log export"])
-def test_from_and_to_are_aliases_of_since_and_until(ganger: Ganger, hourly: MemoryCluster, line: str) -> None:
-    answer = ganger(*line.split(), "--from", "-150m", "--to", "-30m")
-    assert answer.out
-    assert answer == ganger(*line.split(), "--since", "150m", "--until", "30m")
+def test_json_csv_sql_and_python_have_the_same_rows(ganger):
+    ganger("log", "import", KUEUE)
+    with open_cluster("ganger.db") as cluster:
+        in_python = cluster.periods().rows()
+        jobs = {each["name"]: (each["queue"], each["exact_gpus"]) for each in cluster.report(by="job").rows()}
+    assert in_store("SELECT * FROM job_periods") == []
+
+    assert rows_of(ganger("periods", "-A", "-o", "json")) == in_python
+
+    assert {each["name"]: (each["queue"], each["gpus"]) for each in in_python} == jobs
+    assert any(each["queue"] for each in in_python)
+    expected = [(each["name"], each["since"], each["seconds"], each["blockers"]) for each in in_python]
+    in_csv = csv.DictReader(ganger("periods", "-A", "-o", "csv").out.splitlines())
+    assert [
+        (each["name"], each["since"], float(each["seconds"]), json.loads(each["blockers"])) for each in in_csv
+    ] == expected
+    in_sql = in_store("SELECT name, since, seconds, blockers FROM job_periods")
+    assert sorted((*values, json.loads(blockers)) for *values, blockers in in_sql) == sorted(expected)
+    assert in_store("SELECT position FROM job_periods_progress") == in_store("SELECT position FROM streams")
 
 
-def test_mcp_report_and_history_tools_filter_by_period(hourly: MemoryCluster, folder: Path) -> None:
-    with in_process(store=folder / "ganger.db") as agent:
-        assert agent.ask("report", since="150m", until="30m")["total"]["jobs"] == 2
-        steps = [agent.ask("history", name="node/n1", **period) for period in ({}, {"since": "150m"})]
-        assert steps[0]["items"][-1]["type"] == "NodeAdded" != steps[1]["items"][-1]["type"]
-        for tool in ("report", "history"):
-            assert "since: '2x' must be a position" in agent.error(tool, name="node/n1", since="2x")
+@pytest.mark.usefixtures("imported")
+@pytest.mark.parametrize(
+    ("words", "is_wanted"),
+    [
+        (["-A"], lambda _: True),
+        (["-n", "research"], lambda row: row["namespace"] == "research"),
+        (["llama-pretrain"], lambda row: row["name"] == "llama-pretrain"),
+        (["-A", "--activity", "running"], lambda row: row["activity"] == "running"),
+        (["-A", "--cause", "Scheduling.Resources"], lambda row: row["cause"] == "scheduling.resources"),
+    ],
+)
+def test_stored_rows_give_the_answer_of_the_log(ganger, monkeypatch, words, is_wanted):
+    computed = ganger("periods", *words, "-o", "json", "-f", INCIDENT)
+    every = rows_of(ganger("periods", "-A", "-o", "json"))
+    monkeypatch.delattr(entries, "periods_of_jobs")
+
+    stored = ganger("periods", *words, "-o", "json")
+
+    assert stored.out == computed.out
+    assert rows_of(stored) == list(filter(is_wanted, every)) != []
+
+
+@pytest.mark.usefixtures("imported")
+@pytest.mark.parametrize("words", [["-n", "research"], ["llama-pretrain"], ["-A", "--since", "35"]])
+def test_a_question_about_a_part_does_not_fill_the_table(ganger, words):
+    assert rows_of(ganger("periods", *words, "-o", "json"))
+    assert in_store("SELECT * FROM job_periods") == []
+
+
+@pytest.mark.usefixtures("imported")
+@pytest.mark.parametrize(
+    "change",
+    [
+        "DELETE FROM job_periods",
+        "UPDATE job_periods SET summary = 'edited'",
+        "UPDATE job_periods SET blockers = 'no JSON'",
+        "UPDATE job_periods_progress SET body = 'no mark'",
+    ],
+)
+def test_the_command_mends_the_table(ganger, change):
+    first, stored = ganger("periods", "-A"), in_store("SELECT * FROM job_periods ORDER BY id")
+    in_store(change)
+
+    assert ganger("periods", "-A") == first
+    assert in_store("SELECT * FROM job_periods ORDER BY id") == stored
+
+
+@pytest.mark.usefixtures("imported")
+def test_a_restored_store_gets_the_same_rows(ganger):
+    first = ganger("periods", "-A")
+    assert ganger("db", "backup", "saved").code == 0
+    assert ganger("--store", "restored.db", "db", "restore", "saved").code == 0
+    assert ganger("--store", "restored.db", "periods", "-A") == first
+
+
+def test_limit_keeps_the_first_rows_of_the_order(ganger):
+    words = ("periods", "-A", "-o", "json", "-f", INCIDENT)
+    every = rows_of(ganger(*words))
+
+    newest = json.loads(ganger(*words, "--order", "newest", "--limit", "2").out)
+
+    assert newest["items"] == [every[-1], every[-2]]
+    assert newest["notes"][0] == f"These are 2 of {len(every)} periods: raise --limit."
+
+
+def test_csv_keeps_a_uid_that_looks_like_a_formula_as_text(ganger):
+    waiting = pod("p", gpu=8)
+    waiting["metadata"]["uid"] = "=1+1"
+    dump = json.dumps({"apiVersion": "v1", "kind": "List", "items": [node("n"), waiting]})
+
+    (row,) = csv.DictReader(ganger("periods", "-f", "-", "-o", "csv", stdin=dump).out.splitlines())
+
+    assert row["uid"] == "'=1+1"

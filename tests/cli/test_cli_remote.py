@@ -1,5 +1,6 @@
 """--server: the same answers from a running server as from the store."""
 
+import json
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -142,6 +143,19 @@ def test_rejections_prints_the_same_from_server_and_store(
     assert "Insufficient" in local.out
     hinted = local._replace(err=local.err.replace("TIME`", f"TIME --server {reader}`"))
     assert ganger("rejections", *words, "--server", reader) == hinted
+
+
+@pytest.mark.parametrize("words", [["-A"], ["pg/big"], ["--activity", "waiting"]])
+def test_periods_prints_the_same_from_server_and_store(
+    position: str, reader: str, ganger: Ganger, monkeypatch: pytest.MonkeyPatch, words: list[str]
+) -> None:
+    def rows(*more: str) -> list[dict[str, object]]:
+        items = json.loads(ganger("periods", *words, "-o", "json", *more).out)["items"]
+        return [each if each["until"] else each | {"seconds": None} for each in items]
+
+    monkeypatch.setattr("ganger.cli.source.remote_periods._ITEMS_PER_PAGE", 1)
+
+    assert rows("--server", reader) == rows() != []
 
 
 def test_history_from_a_server_is_complete_across_pages(

@@ -19,8 +19,8 @@ from ganger.cli import console
 from ganger.domain.events import GroupAttempted
 from ganger.exporting.retention import prune
 from ganger.questions.notes import set_display
-from ganger.testing import ClusterMachine
-from ganger.testing.manifests import configuration, node
+from ganger.testing import ClusterMachine, MemoryCluster
+from ganger.testing.manifests import configuration, group, node
 from support.api_servers.scripted_api_server import ScriptedApiServer, small_cluster, write_kubeconfig
 from support.commands.serving import serving
 from support.paths import REPO
@@ -246,3 +246,19 @@ def test_each_public_name_is_importable_typed_and_in_stability_docs():
         assert f"`{name}`" in promised
         assert f"from {library._MODULES[name]} import {name} as {name}" in typed
     assert not hasattr(library, "anything")
+
+
+def test_the_uid_of_a_row_selects_the_story_of_its_job():
+    cluster = MemoryCluster()
+    for minimum in (2, 3):
+        cluster.apply(group("again", minimum))
+        cluster.wait(60)
+        cluster.delete("PodGroup", "default/again")
+        cluster.wait(60)
+
+    rows = cluster.periods().rows()
+
+    assert len({each["uid"] for each in rows}) == 2
+    for row in rows:
+        (period,) = cluster.story("podgroup/again", uid=row["uid"]).life.periods
+        assert (period.since, period.until) == (row["since"], row["until"])

@@ -10,6 +10,7 @@ from ganger.api.app import create_app
 from ganger.api.response_schemas import described_schemas, mark_defaults_as_required
 from ganger.api.routers.whatif import WhatIfRequest
 from ganger.api.schemas import request_body_schema
+from ganger.audit.all_periods.rows import PeriodRows
 from ganger.cli.main import ganger as command_line
 from ganger.cli.verification import Verification
 from ganger.domain.events import PAYLOADS, VERSIONS, Added, Deleted, Updated
@@ -29,6 +30,7 @@ ANSWERS = {
     "why": ["Brief", "Explanation", "UnstartedJobs"],
     "history": ["HistoryEntry", "EntryPage", "LogPage", "StoryPage"],
     "rejections": ["RejectionPage", "RejectionCounts"],
+    "periods": ["PeriodRows"],
     "changes": ["Changes"],
     "report": ["Report"],
     "whatif": ["WhatIf", "WhatIfRequest", "TriedHelp"],
@@ -46,7 +48,8 @@ ANSWERS = {
     "db size": ["StoreSize"],
 }
 """The structs of each command's section."""
-WITHOUT_A_ROUTE = (CapacityPlan, GoalRun, GoalRecordedWaits, StoreSize, Verification, Step)
+WITHOUT_A_ROUTE = (CapacityPlan, PeriodRows, GoalRun, GoalRecordedWaits, StoreSize, Verification, Step)
+SHARED_WITH_ROUTES = ("Outlook", "PeriodActivity")
 BASES = {"Explanation": "Brief", "GoalRun": "RunFigures", "GoalRecordedWaits": "RecordedWaits"}
 
 
@@ -86,7 +89,7 @@ def test_events_page_is_current(golden_page):
 def test_each_command_with_json_or_csv_output_has_a_section():
     flags = "\n".join(surface.commands(command_line))
     assert set(re.findall(r"flag ganger (.+) -o=json", flags)) == set(ANSWERS)
-    assert set(re.findall(r"flag ganger (.+) -o=csv", flags)) == {"report", "rejections"}
+    assert set(re.findall(r"flag ganger (.+) -o=csv", flags)) == {"report", "rejections", "periods"}
 
 
 def struct_text(name, schemas, section):
@@ -118,6 +121,9 @@ def csv_table(schemas):
 def test_fields_page_is_current(openapi, golden_page):
     schemas = openapi["components"]["schemas"] | {"WhatIfRequest": request_body_schema(WhatIfRequest)}
     for name, schema in described_schemas(WITHOUT_A_ROUTE).items():
+        if name in SHARED_WITH_ROUTES:
+            assert schemas[name]["enum"] == schema["enum"]
+            continue
         assert name not in schemas
         schemas[name] = mark_defaults_as_required(schema)
     del schemas["GroupWaits"]["properties"]["neverStarted"]  # as `CapacityPlan.as_json` does

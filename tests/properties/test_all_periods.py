@@ -150,7 +150,7 @@ def test_new_list_goes_on_from_any_place_of_a_real_record(name):
         with opened._locked_backend() as questions:
             shared = SharedPeriodList(questions.cluster, is_complete=True)
             after = whole[len(whole) * 2 // 3].position
-            rest = list_periods(shared, PeriodFilter(), Moment(after, LATEST)).page.items
+            rest = list_periods(shared, PeriodFilter(wide=True), Moment(after, LATEST)).page.items
 
     assert rest == tuple(each for each in whole if each.position > after)
     for job, life in stories.items():

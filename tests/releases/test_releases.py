@@ -4,6 +4,7 @@ import gzip
 import json
 import re
 import shutil
+import sqlite3
 from contextlib import closing
 from functools import cache
 from pathlib import Path
@@ -283,6 +284,24 @@ def test_read_only_store_raises_if_schema_is_upgraded_while_open(ganger):
         assert ganger("db", "upgrade").code == 0
         with pytest.raises(StoreError, match="was upgraded while it was read"):
             check_readable(store)
+
+
+@pytest.mark.slow(one_in=7, ci_one_in=8)
+@each_release
+def test_old_store_has_the_same_periods_in_its_table_after_db_upgrade(ganger, release):
+    def beginnings():
+        rows = json.loads(ganger("periods", "-A", "-o", "json").out)["items"]
+        return sorted((each["name"], each["since"], each["activity"]) for each in rows)
+
+    unpack(release)
+    before = Path("ganger.db").read_bytes()
+    computed = beginnings()
+    assert Path("ganger.db").read_bytes() == before
+    assert ganger("db", "upgrade").code == 0
+
+    assert beginnings() == computed != []
+    with closing(sqlite3.connect("ganger.db")) as database:
+        assert sorted(database.execute("SELECT name, since, activity FROM job_periods")) == computed
 
 
 @pytest.mark.slow(one_in=7, ci_one_in=8)

@@ -11,24 +11,28 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from ganger.audit.all_periods.entries import Entry
-from ganger.audit.all_periods.items import PeriodItem, PeriodPage
+from ganger.audit.all_periods.items import PeriodFigures, PeriodItem, PeriodPage
+from ganger.audit.all_periods.job_sizes import JobSizes
+from ganger.audit.all_periods.log_notes import notes_on_log
 from ganger.audit.all_periods.shared_list import SharedPeriodList
 from ganger.audit.periods.wording import render_period
 from ganger.domain.kube.phrase import Audience, always_visible
-from ganger.domain.kube.times import LATEST, rfc3339_micro
+from ganger.domain.kube.times import LATEST, SECOND, rfc3339_micro
 from ganger.history.cursors import make_cursor, position_of_cursor
-from ganger.history.gaps import gap_notes
 from ganger.history.selection import (
     EventSelection,
     SelectedPeriod,
-    describe_log_start,
     invalid_value_error,
     parse_period,
 )
 from ganger.history.times.moments import Moment
-from ganger.history.times.present import stopped_recorder_notes
+from ganger.history.times.present import present_time
 from ganger.interpreting.admission.label_selectors import LabelSelector, matches_labels, parse_label_selector
+from ganger.interpreting.gpus.cards import to_card_count
+from ganger.interpreting.workloads.lives.activity import PeriodActivity
+from ganger.store.chain import LogHead
 from ganger.store.log_reader import LogReader
+from ganger.worker.cluster_view import ClusterView
 
 BEGINNING: Final = Moment(0, LATEST)
 
@@ -48,6 +52,7 @@ FORBIDDEN_NOTE: Final = (
 class PeriodFilter:
     """The items to select. None selects all. `since` and `until` are those of an `EventSelection`.
 
+    An `activity` leaves out the ends of jobs. `wide` adds the figures of a row to each period.
     The functions are for a reader of some namespaces. `sees` and `may_ask_why` take a subject.
     """
 
@@ -55,6 +60,8 @@ class PeriodFilter:
     until: str | None = None
     namespace: str | None = None
     label_selector: str | None = None
+    activity: PeriodActivity | None = None
+    wide: bool = False
     can_see_namespace: Callable[[str], bool] | None = None
     sees: Callable[[str], bool] = always_visible
     may_ask_why: Callable[[str], bool] = always_visible
@@ -63,6 +70,9 @@ class PeriodFilter:
         if self.namespace and namespace != self.namespace:
             return False
         return self.can_see_namespace is None or self.can_see_namespace(namespace)
+
+    def wants_activity(self, entry: Entry) -> bool:
+        return self.activity is None or (entry.period is not None and entry.period.activity is self.activity)
 
 
 class PageAndPlace(NamedTuple):
@@ -96,18 +106,50 @@ def list_periods(
         period = parse_period(cluster, EventSelection(since=wanted.since, until=wanted.until))
         last = min(final, _end_of(period, wanted.until))
         every = _entries_between(shared, wanted, period, after, last)
-        selected = (each for each in every if matches_labels(selector, each.identity.labels))
+        of_activity = filter(wanted.wants_activity, every)
+        selected = (each for each in of_activity if matches_labels(selector, each.identity.labels))
         for _, of_position in groupby(selected, key=lambda each: max(each.place.position, begins)):
             if has_more := limit is not None and len(entries) >= limit:
                 break
             entries += of_position
     place = Moment(max(entries[-1].place.position, begins), LATEST) if has_more else max(after, last)
+    if wanted.wide:
+        now = max(present_time(cluster), cluster.log.head().at)
+        items = _WideRenderer(cluster, wanted, now).render(entries)
+    else:
+        items = [_render(each, wanted) for each in entries]
     page = PeriodPage(
-        items=tuple(_render(each, wanted) for each in entries),
+        items=tuple(items),
         next=place.position if has_more else None,
         notes=tuple(_notes(shared, wanted, period, after, entries)),
     )
     return PageAndPlace(page, place, tuple(each.place for each in entries))
+
+
+def list_changed_periods(
+    shared: SharedPeriodList, position: int, now: int, give_way: Callable[[], None]
+) -> Iterator[tuple[int, list[PeriodItem]]]:
+    """Yield the wide items of the periods that can have changed after a position, in parts with their ends.
+
+    The first part has the earlier periods of the jobs that were under way at that position.
+    """
+    start, wanted = shared.cluster.log.head_before_start(), PeriodFilter()
+    renderer = _WideRenderer(shared.cluster, wanted, now)
+    after = Moment(max(position, start.position), LATEST)
+    with shared.reading(may_be_behind=False, give_way=give_way) as last:
+        earlier = []
+        if after != BEGINNING:
+            earlier = shared.entries(BEGINNING, after, wanted.wants_namespace, under_way_at=after.position)
+        logged = [each for each in earlier if _is_period_of_log(each, start)]
+        yield after.position, renderer.render(logged)
+        for end, entries in _parts_between(shared, wanted, after, last):
+            yield end.position, renderer.render([each for each in entries if each.period is not None])
+
+
+def _is_period_of_log(entry: Entry, start: LogHead) -> bool:
+    if entry.place.position > start.position:
+        return entry.period is not None
+    return _lasts_until(entry, start.at)
 
 
 def cursor_of_place(log: LogReader, place: Moment, *, begins: int | None = None) -> str:
@@ -143,11 +185,18 @@ def _entries_between(
     if after < start and after < last:
         earlier = shared.entries(after, min(start, last), wanted.wants_namespace, under_way_at=start.position)
         yield from sorted((each for each in earlier if _lasts_until(each, period.since_us)), key=_order)
-    after = max(after, start)
+    for _, entries in _parts_between(shared, wanted, max(after, start), last):
+        yield from entries
+
+
+def _parts_between(
+    shared: SharedPeriodList, wanted: PeriodFilter, after: Moment, last: Moment
+) -> Iterator[tuple[Moment, list[Entry]]]:
+    """Yield the end and the sorted entries of each part of the log that is examined together."""
     while after < last:
         steps = (after.position + 1) // _POSITIONS_AT_ONCE + 1  # the next page finds the same end
         end = min(Moment(steps * _POSITIONS_AT_ONCE - 1, LATEST), last)
-        yield from sorted(shared.entries(after, end, wanted.wants_namespace), key=_order)
+        yield end, sorted(shared.entries(after, end, wanted.wants_namespace), key=_order)
         after = end
 
 
@@ -178,6 +227,38 @@ def _render(entry: Entry, wanted: PeriodFilter) -> PeriodItem:
     )
 
 
+class _WideRenderer:
+    """Renders items with their figures. A period that lasts counts up to `now`."""
+
+    def __init__(self, cluster: ClusterView, wanted: PeriodFilter, now: int) -> None:
+        self._cluster = cluster
+        self._wanted = wanted
+        self._now = now
+        self._sizes: JobSizes | None = None
+
+    def render(self, entries: list[Entry]) -> list[PeriodItem]:
+        if not entries:
+            return []
+        since = min(each.place.now for each in entries)
+        if self._sizes is None or since < self._sizes.since:
+            self._sizes = JobSizes(self._cluster, since)
+        return [self._render_one(each, self._sizes) for each in entries]
+
+    def _render_one(self, entry: Entry, sizes: JobSizes) -> PeriodItem:
+        item, period = _render(entry, self._wanted), entry.period
+        if period is None:
+            return item
+        until = self._now if period.until is None else period.until
+        job = sizes.row_at(entry.job, period.since)
+        figures = PeriodFigures(
+            seconds=max(until - period.since, 0) / SECOND,
+            teardown=period.is_teardown,
+            gpus=None if job is None else float(to_card_count(job.gpus)),
+            queue=job.queue if job is not None and job.queue else None,
+        )
+        return replace(item, wide=figures)
+
+
 def _is_cause_forbidden(entry: Entry, wanted: PeriodFilter) -> bool:
     is_examined = entry.period is not None and entry.period.examination is not None
     return is_examined and not wanted.may_ask_why(entry.job.subject)
@@ -190,16 +271,11 @@ def _notes(
     after: Moment,
     entries: list[Entry],
 ) -> Iterator[str]:
-    cluster = shared.cluster
     if shared.awaits_first_read():
         yield FIRST_READ_NOTE
     if any(_is_cause_forbidden(each, wanted) for each in entries):
         yield FORBIDDEN_NOTE
     if wanted.can_see_namespace is not None and not wanted.namespace:
         yield PARTIAL_NOTE
-    if after != BEGINNING:  # the first page has the notes on the whole period
-        return
-    if period.after < cluster.log.position_before_start():
-        yield f"Earlier periods were pruned, or not exported: {describe_log_start(cluster)}."
-    yield from gap_notes(cluster.log, period.since_us, period.until_us, with_first_list=False)
-    yield from stopped_recorder_notes(cluster, period.until_us)
+    if after == BEGINNING:  # the first page has the notes on the whole period
+        yield from notes_on_log(shared.cluster, period)

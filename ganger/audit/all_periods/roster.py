@@ -69,9 +69,12 @@ class JobName:
 
 
 class JobRoster:
-    """Has each job that existed at the position `start` or later."""
+    """Has each job that existed at the position `start` or later.
 
-    def __init__(self, cluster: ClusterView, start: int) -> None:
+    A State does not show that a service without replicas once had some. Name such jobs as `known`.
+    """
+
+    def __init__(self, cluster: ClusterView, start: int, known: Iterable[Ref] = ()) -> None:
         self.start = start
         self.changing_without_events: set[JobName] = set()
         """The names whose jobs can begin a period without an event of their own."""
@@ -88,6 +91,9 @@ class JobRoster:
         for run in self._index.jobs:
             self._touch(run)
         self._review(self._names.values())
+        untracked = (each for each in known if each.subject not in self._names)
+        self._untracked = [JobName(each, start, arrivals=[start], only_pods=None) for each in untracked]
+        self._names |= {each.ref.subject: each for each in self._untracked}
 
     def __len__(self) -> int:
         return len(self._names)
@@ -106,11 +112,11 @@ class JobRoster:
 
     def active_after(self, position: int) -> set[JobName]:
         """Return the names whose jobs can begin a period, or end, after the events up to a position."""
-        return {*self.changing_without_events, *self._touched_after(position)}
+        return {*self.changing_without_events, *self._untracked, *self._touched_after(position)}
 
     def present_after(self, position: int) -> set[JobName]:
         """Return the names whose jobs may not have ended by a position."""
-        return {*self._name_of_run.values(), *self._touched_after(position)}
+        return {*self._name_of_run.values(), *self._untracked, *self._touched_after(position)}
 
     def forget_oldest(self, count: int, until: int) -> list[JobName]:
         """Forget up to `count` names whose jobs were over by the position `until`, and return them."""

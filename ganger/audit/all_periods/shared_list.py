@@ -6,7 +6,7 @@ lock of the cluster.
 
 import threading
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from typing import Final, NamedTuple
 
@@ -15,6 +15,7 @@ from ganger.audit.all_periods.kept_waits import KeptWaits, TriggerWatch
 from ganger.audit.all_periods.roster import JobName, JobRoster
 from ganger.audit.periods.examination import RecordedLists
 from ganger.audit.periods.finality import final_moment
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.history.times.moments import Moment
 from ganger.history.times.present import present_time
@@ -69,11 +70,17 @@ class _Examined(NamedTuple):
 
 
 class SharedPeriodList:
-    """The periods of all jobs of a cluster. If its log `is_complete`, no event follows, and all is final."""
+    """The periods of all jobs of a cluster. If its log `is_complete`, no event follows, and all is final.
 
-    def __init__(self, cluster: ClusterView, *, is_complete: bool = False) -> None:
+    `known_jobs` are those that had a lasting period at the place of the first reader.
+    """
+
+    def __init__(
+        self, cluster: ClusterView, *, is_complete: bool = False, known_jobs: Collection[Ref] = ()
+    ) -> None:
         self.cluster = cluster
         self._is_complete = is_complete
+        self._known_jobs = known_jobs
         self._lock = threading.Lock()
         self._progress = _Progress(0, 0, Moment(0, 0))
         self._rests_until = 0
@@ -207,7 +214,7 @@ class SharedPeriodList:
         roster, self._roster = self._roster, None  # a read that fails leaves nothing to build on
         if roster is None or not self._can_serve(roster, start):
             self._examined.clear()
-            roster = JobRoster(self.cluster, start)
+            roster = JobRoster(self.cluster, start, self._known_jobs)
         roster.read_until(self._progress.head, self._give_way)
         self._asked.append(start)
         if len(roster) > MAX_NAMES:

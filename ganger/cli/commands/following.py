@@ -15,6 +15,7 @@ from ganger.cli.stop_signals import Shutdown
 from ganger.questions.notes import print_logs_as_notes, print_note
 from ganger.questions.settings import Settings
 from ganger.sources.api_server.overrides import NO_OVERRIDES
+lazy from ganger.audit.all_periods.keeper import keep_periods_in_background
 lazy from ganger.cli.recording import (
     RecorderOrScheduler,
     begin_when_store_has_room,
@@ -167,6 +168,7 @@ def run_recorder_until_signal(
                 ),
                 pruning(),
                 fill_caches_in_background(cluster.log.store, settings.cluster),
+                keep_periods_in_background(cluster.log.store, settings.cluster),
                 run_recorder_thread(recorder, ending),
             ):
                 if serve is not None:

@@ -15,6 +15,7 @@ from urllib.parse import SplitResult, quote, urlencode
 import msgspec
 from urllib3 import BaseHTTPResponse
 
+from ganger.audit.all_periods.items import PeriodPage
 from ganger.audit.rejection_items import Rejection, RejectionCounts, RejectionPage
 from ganger.audit.rejections import LONGEST_SERVER_DEADLINE_S
 from ganger.changes.items import Changes, SearchProgress
@@ -307,6 +308,9 @@ class Client:
             if page.next is None or len(items) == limit:
                 return RejectionPage(items=tuple(items), next=page.next, notes=tuple(notes))
             parameters[cursor] = str(page.next)
+
+    def periods(self, query: Query) -> PeriodPage:
+        return self.request("GET", f"{_API_PREFIX}/periods", PeriodPage, query)
 
     def rejection_counts(
         self, query: Query, deadline: float, *, by: str, limit: int | None

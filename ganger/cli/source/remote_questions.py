@@ -1,6 +1,7 @@
 """The questions of `LocalQuestions`, asked of a server."""
 
 import math
+from dataclasses import replace
 
 from ganger.audit.rejection_items import RejectionCounts, RejectionPage
 from ganger.audit.rejections import Paging, RejectionFilter
@@ -19,6 +20,9 @@ from ganger.report.totals import GroupBy, Report
 from ganger.whatif.answer import WhatIf
 from ganger.whatif.skipped_creators import with_doubts_from_skipped
 from ganger.why.answer.explanation import Explanation
+lazy from ganger.audit.all_periods.rows import PeriodRows
+lazy from ganger.cli.source.remote_periods import fetch_period_rows
+lazy from ganger.questions.period_question import PeriodQuestion
 lazy from ganger.questions.requested_changes import WhatIfOptions
 
 
@@ -102,6 +106,12 @@ class RemoteQuestions:
                 query, seconds, newest_first=paging.newest_first, limit=paging.limit
             )
         return self._client.rejection_counts(query, seconds, by=by, limit=paging.limit)
+
+    def period_rows(self, target: NameQuery | None, question: PeriodQuestion) -> PeriodRows:
+        if target is not None:
+            job = resolve_name_on_server(self._client, target, Purpose.HISTORY, None).ref
+            question = replace(question, namespace=job.namespace, job=job)
+        return fetch_period_rows(self._client, question)
 
     def whatif(self, asked: WhatIfOptions) -> WhatIf:
         changes = asked.changes.with_resolved_deletions(

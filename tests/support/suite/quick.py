@@ -30,6 +30,7 @@ COMMANDS_BY_FILE = {
     "cli/test_cli_disagreements.py": "disagreements",
     "cli/test_cli_dump_command.py": "dump-command",
     "cli/test_cli_get.py": "describe get",
+    "cli/test_cli_periods.py": "periods",
     "cli/test_cli_plan.py": "plan",
     "cli/test_cli_process.py": "completion version",
     "cli/test_cli_quota.py": "quota",
