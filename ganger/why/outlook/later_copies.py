@@ -1,6 +1,6 @@
 """Copies of a cluster on which other jobs have ended. All jobs of a State share them."""
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, NamedTuple
 
@@ -14,6 +14,7 @@ from ganger.domain.scheduling.policies import group_to_try_for
 from ganger.domain.state.state import State
 from ganger.interpreting.findings.edits import ChangeObject
 from ganger.interpreting.gpus.fractions import GROUP_LABEL, is_kai_reservation_pod
+from ganger.interpreting.workloads.jobs.inherited_owners import inherit_owners
 from ganger.interpreting.workloads.jobs.job_view import root_group_of
 from ganger.interpreting.workloads.jobs.reader import is_active
 from ganger.interpreting.workloads.read_kinds.kueue import CLUSTER_QUEUE, KUEUE_WORKLOAD
@@ -128,8 +129,12 @@ def copy_after_running_jobs(case: Case) -> LaterCopy:
     def end_running_jobs(_: Case) -> LaterCopy:
         return copy_after_jobs(case, [job for job in users_of_nodes(case).ending if job not in spared])
 
-    key = LaterCopy, spared, _scheduler_with_policy(case), case.cached(pods_to_be_released)
-    return case.cached_for_all_jobs(end_running_jobs, key)
+    return case.cached_for_all_jobs(end_running_jobs, (LaterCopy, spared, own_part_of_copies(case)))
+
+
+def own_part_of_copies(case: Case) -> Hashable:
+    """Return all that `copy_after_jobs` takes from the job. Jobs for which it is equal can share a copy."""
+    return _scheduler_with_policy(case), case.cached(pods_to_be_released)
 
 
 def _scheduler_with_policy(case: Case) -> str:
@@ -238,6 +243,7 @@ def copy_after_jobs(case: Case, running_jobs: Iterable[Ref]) -> LaterCopy:
     _end_jobs(trial, [other for other in others if not _has_pods_to_come(other)])
     _complete_evictions(case, trial)
     trial.release_claims_and_reservations()
+    inherit_owners(trial.state, state)
     return LaterCopy(trial)
 
 

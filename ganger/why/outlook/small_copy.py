@@ -7,8 +7,9 @@ Further ends can harm some jobs, which therefore get no small copy. A Pod can lo
 needs, or the balance that its spread constraint needs. Kueue can choose another flavor, which has no nodes.
 """
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Hashable, Iterator, Sequence
 from itertools import islice
+from typing import Final
 
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.objects import Pod
@@ -16,7 +17,15 @@ from ganger.interpreting.workloads.controllers.free_room import FreeRoom
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.planned_pods import plan_job_with_all_pods
-from ganger.why.outlook.later_copies import LaterCopy, copy_after_jobs, spared_jobs, users_among
+from ganger.why.outlook.later_copies import (
+    LaterCopy,
+    copy_after_jobs,
+    own_part_of_copies,
+    spared_jobs,
+    users_among,
+)
+
+_MAX_KEPT_COPIES: Final = 4
 
 
 def small_copy_for(case: Case) -> LaterCopy | None:
@@ -35,7 +44,22 @@ def small_copy_for(case: Case) -> LaterCopy | None:
     room.subtract_pods(_bound_pods_of(case, ended), times=-1)
     if room.count_fitting_pods(waiting) < lacking:
         return None
-    return copy_after_jobs(case, ended)
+    return _shared_copy_after(case, tuple(ended))
+
+
+def _shared_copy_after(case: Case, ended: tuple[Ref, ...]) -> LaterCopy:
+    """Equal jobs of one moment choose the same jobs to end. Copies are large, so only a few are kept."""
+    copies = case.cached_for_all_jobs(_new_copy_cache)
+    key = ended, own_part_of_copies(case)
+    if key not in copies:
+        if len(copies) == _MAX_KEPT_COPIES:
+            del copies[next(iter(copies))]
+        copies[key] = copy_after_jobs(case, ended)
+    return copies[key]
+
+
+def _new_copy_cache(_: Case) -> dict[Hashable, LaterCopy]:
+    return {}
 
 
 def _waiting_pods(case: Case) -> Sequence[Pod]:

@@ -18,6 +18,7 @@ from ganger.store.files.importing import import_log
 from ganger.trial.dry_run_scheduler import DryRunScheduler
 from ganger.why.answer.concluding import figured_findings_and_prospect
 from ganger.why.checks.runner import findings_of
+from ganger.why.outlook import later_copies
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.objects.build import node, pod
@@ -69,6 +70,7 @@ def test_each_examination_of_a_sweep_equals_a_fresh_answer(sqlite_store, monkeyp
     list_periods(SharedPeriodList(cluster, is_complete=True), PeriodFilter())
 
     assert examined
+    monkeypatch.setattr(later_copies, "inherit_owners", lambda _state, _original: None)
     for case, found in examined:
         assert all(each.compare is None for each in found.findings)
         assert as_it_is_shown(found) == as_it_is_shown(examine_afresh(case, found.position))

@@ -17,6 +17,7 @@ from ganger.domain.objects import Group, Pod
 from ganger.domain.state.gating import is_in_gang_of_its_label
 from ganger.domain.state.state import State
 from ganger.interpreting.workloads.jobs.group_requests import with_groups_in_cluster, with_unchecked_fields
+from ganger.interpreting.workloads.jobs.inherited_owners import InheritedOwners, inherited_owners_of
 from ganger.interpreting.workloads.jobs.job_groups import GroupSlot, slot_of
 from ganger.interpreting.workloads.jobs.manifests import ManifestSection, fault_of
 from ganger.interpreting.workloads.jobs.owner_lookup import ManifestsAt, OwnerLookup
@@ -40,6 +41,8 @@ from ganger.interpreting.workloads.read_kinds.objects import is_kind_read
 __all__ = ["JobPart", "JobView"]
 
 _KINDS_OF_LONE_REPLICAS: Final = ("DaemonSet", "Deployment", "ReplicaSet", "ReplicationController")
+
+type _Ownership = OwnershipIndex | InheritedOwners
 
 
 class JobView(NamedTuple):
@@ -114,7 +117,8 @@ def view_of(state: State, manifests_at: ManifestsAt, ref: Ref, makers: OwnerLook
     """Build the JobView of a job, a group or a Pod. Pass `makers` to reuse a cache of owners."""
     if ref.kind == POD.name:
         return JobView(ref, pods=(state.pods[ref.key],), wanted=1, needed=1)
-    ownership = ownership_index_for(state, makers or OwnerLookup(manifests_at, {}), ref.namespace)
+    makers = makers or OwnerLookup(manifests_at, {})
+    ownership = inherited_owners_of(state, makers, ref) or ownership_index_for(state, makers, ref.namespace)
     if ref.kind in (POD_GROUP.name, COMPOSITE_POD_GROUP.name):
         return _view_of_group(state, manifests_at, ownership, ref)
     node = ownership.jobs.get(ref)
@@ -312,7 +316,7 @@ def _spare_pod_count(state: State, view: JobView, active: Iterable[Pod]) -> int:
     return sum(max(0, sizes[gang.key] - gang.min_count) for gang in gangs if gang.min_count > 1)
 
 
-def _view_of_group(state: State, manifests_at: ManifestsAt, ownership: OwnershipIndex, ref: Ref) -> JobView:
+def _view_of_group(state: State, manifests_at: ManifestsAt, ownership: _Ownership, ref: Ref) -> JobView:
     """Build the JobView of a group. Include the owning job's objects if this is the job's only gang."""
     group = state.groups_of_kind(ref.kind)[ref.key]
     pods = tuple(
@@ -335,7 +339,7 @@ def _is_from_earlier_run(pod: Pod, group: Group) -> bool:
     return pod.terminal and is_older and is_in_gang_of_its_label(pod)
 
 
-def _common_owners(ownership: OwnershipIndex, records: Iterable[Pod | Group]) -> list[JobNode]:
+def _common_owners(ownership: _Ownership, records: Iterable[Pod | Group]) -> list[JobNode]:
     """Return the jobs that own all the given Pods and groups, the top-level owner first."""
     nodes = {ownership.node_of.get(record.subject) for record in records}
     first, *others = ([] if node is None else node.owner_chain for node in nodes)

@@ -168,7 +168,7 @@ class OwnershipIndex(OwnerChains):
         for owner in refused:
             if owner.uid not in known:
                 self._get_or_create_node(owner, OwnerMetadata((), ()), 0)
-        self._has_pod_owners = any(_is_owned_by_pod(each.maker) for each in owned.values())
+        self.has_pod_owners = any(_is_owned_by_pod(each.maker) for each in owned.values())
         self._maker_of = lambda _: None  # it would retain `made` in memory
 
     @cached_property
@@ -196,7 +196,7 @@ class OwnershipIndex(OwnerChains):
         added, changed = [], {}
         owned = makers.pair_with_owners([each.record for each in changes])
         for change, (record, maker) in zip(changes, owned, strict=True):
-            if change.is_new and (self._has_pod_owners or _is_owned_by_pod(maker)):
+            if change.is_new and (self.has_pod_owners or _is_owned_by_pod(maker)):
                 return False
             if change.is_new:
                 added.append(_RecordWithOwners(record, maker))

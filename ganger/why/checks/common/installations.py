@@ -38,11 +38,13 @@ class Installation(NamedTuple):
 
 @once_per_state
 def installations_in(state: State) -> list[Installation]:
-    pods = {key: pod for key, pod in state.pods.items() if _is_like_program(pod.name) and not pod.terminal}
+    named = map(state.pods.__getitem__, filter(_is_key_of_program, state.pods))
+    pods = {pod.key: pod for pod in named if not pod.terminal}
     deployments = state.read_objects.get(DeploymentReader.declared.name, {})
     found = []
     for key in sorted(deployments, reverse=True):  # `a-b` takes its Pods before `a` can
-        if _is_like_program((ref := Ref.parse(f"Deployment/{key}")).name):
+        if _is_key_of_program(key):
+            ref = Ref.parse(f"Deployment/{key}")
             start = f"{ref.namespace}/{f'{ref.name}-'[:58]}"  # a generated name retains 58 characters
             own = (pods.pop(each) for each in sorted(pods) if each.startswith(start))
             found.append(_deployment_installation(ref, deployments[key].manifest, own))
@@ -53,8 +55,9 @@ def installations_in(state: State) -> list[Installation]:
 
 
 @lru_cache(maxsize=8192)
-def _is_like_program(name: str) -> bool:
+def _is_key_of_program(key: str) -> bool:
     """Each past moment and each copy of a State has mostly the same Pods."""
+    name = key.partition("/")[2]
     return looks_like_operator(name) or _OTHER_PROGRAMS.search(name) is not None
 
 
