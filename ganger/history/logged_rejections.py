@@ -71,6 +71,11 @@ class LoggedRejection(msgspec.Struct, frozen=True, kw_only=True, gc=False):
         return self.at + self.vague_for_us
 
     @property
+    def identity(self) -> tuple[str, int, int]:
+        """What a kept result about it is filed under. A queue can give its reasons later."""
+        return self.gang, self.position, self.time_of_reasons
+
+    @property
     def namespace(self) -> str:
         return self.gang.split("/")[1]
 

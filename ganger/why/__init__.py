@@ -22,6 +22,7 @@ To ask about many jobs:
 - `waiting/overview.py`: all jobs that have not started.
 - `waiting/overview_items.py`: the fields of that list.
 - `waiting/many_jobs.py`: check many jobs of one moment, which share their work.
+- `waiting/time_limit.py`: limit the time of many checks.
 - `waiting/failed_checks.py`: keep one job's error from failing a list.
 - `waiting/by_cause.py`: the waiting jobs by cause, for metrics.
 - `waiting/next_run_rounds.py`: the next runs of CronJobs, for metrics.

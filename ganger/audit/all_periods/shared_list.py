@@ -13,8 +13,8 @@ from typing import Final, NamedTuple
 from ganger.audit.all_periods.entries import Entry, entries_of
 from ganger.audit.all_periods.kept_waits import KeptWaits, TriggerWatch
 from ganger.audit.all_periods.roster import JobName, JobRoster
-from ganger.audit.periods.examination import RecordedLists
 from ganger.audit.periods.finality import final_moment
+from ganger.audit.periods.recorded_lists import RecordedLists
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.history.times.moments import Moment

@@ -7,11 +7,9 @@ from msgspec import structs
 
 from ganger.audit.kept_results import KeptResults
 from ganger.audit.periods.exposure import Exposure, exposure_of
-from ganger.audit.periods.log_times import LogTimes
 from ganger.domain import events as ev
 from ganger.domain.kube.kinds import POD, POD_GROUP, find_kind
 from ganger.domain.kube.phrase import Audience, Phrase, Ref
-from ganger.domain.kube.times import SECOND
 from ganger.domain.objects import Group, Pod
 from ganger.domain.reducer import fold
 from ganger.domain.state.state import State
@@ -21,19 +19,12 @@ from ganger.interpreting.findings.codes import Code, Trait
 from ganger.interpreting.findings.finding import Effect, Finding, Outlook, Stage, Topic
 from ganger.interpreting.findings.headline import main_detail_of
 from ganger.interpreting.findings.shortage import Horizon, Obstacle
-from ganger.store.chain import StoredEvent
-from ganger.store.log_reader import LogReader
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.doors.audit import case_for_cause, cause_and_outlook
 from ganger.why.waiting.failed_checks import CheckGuard
 from ganger.worker.cluster_copy import ClusterCopy, SubjectIndex
 from ganger.worker.cluster_view import ClusterView
 from ganger.worker.object_views import record_of
-
-MAX_LIST_US: Final = 60 * SECOND
-"""A recorder's first read of a cluster goes on as long as another kind is listed within this time."""
-
-_MARKS_OF_LISTS: Final = (ev.ClusterObserved.__name__, ev.KindListed.__name__)
 
 _KEEPS_FROM_NODES: Final = frozenset(
     obstacle.code
@@ -199,36 +190,3 @@ def as_its_attempt_saw_it(case: Case) -> Case:
     state = fold(cluster.state_at(attempt.snapshot), at_once)
     copy = ClusterCopy(cluster, at_once, state, SubjectIndex())
     return Case(copy, state, case.now, case.ref).with_foreign_pods_queued()
-
-
-class RecordedLists:
-    """The times in which a recorder was reading the cluster. Until their end, a State is incomplete."""
-
-    def __init__(self, log: LogReader) -> None:
-        self._log = log
-        self._times = LogTimes(log)
-        self._ends: dict[int, int] = {}
-
-    def end_at(self, at: int) -> int:
-        """Return the position at which the lists end that a recorder was reading at a time."""
-        if at not in self._ends:
-            end = self._times.position_at(at)
-            earlier = self._marks_between(at - MAX_LIST_US, at)
-            later = self._marks_between(at, earlier[-1].at + MAX_LIST_US) if earlier else []
-            listed = [each for each in later if each.type == ev.KindListed.__name__]
-            self._ends[at] = self.end_at(listed[-1].at) if listed else end
-        return self._ends[at]
-
-    def start_at(self, at: int) -> int | None:
-        """Return since when a recorder has been reading, if it may still be at it at a time."""
-        start = None
-        while marks := self._marks_between(at - MAX_LIST_US, at):
-            start = marks[0].at
-            at = start - 1
-        return start
-
-    def _marks_between(self, after: int, until: int) -> list[StoredEvent]:
-        """Return the events between two times which show that a recorder reads."""
-        first, last = map(self._times.position_at, (after, until))
-        events = self._log.history(ev.CLUSTER, after=first, until=last) if first < last else ()
-        return [each for each in events if each.type in _MARKS_OF_LISTS]

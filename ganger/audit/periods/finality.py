@@ -7,7 +7,7 @@ ending, that ending stays, as an idle period with the same position, time and `s
 
 from typing import Final
 
-from ganger.audit.periods.examination import RecordedLists
+from ganger.audit.periods.recorded_lists import RecordedLists
 from ganger.audit.periods.sweep import BURST_US
 from ganger.history.history import MAX_PAUSE_US
 from ganger.history.times.moments import Moment

@@ -5,8 +5,8 @@ from heapq import heapify, heappop, heappush, heapreplace
 from operator import attrgetter
 
 from ganger.audit.kept_results import KeptResults
-from ganger.audit.periods.examination import RecordedLists
 from ganger.audit.periods.exposure import may_hit
+from ganger.audit.periods.recorded_lists import RecordedLists
 from ganger.audit.periods.sweep import Sweep
 from ganger.audit.periods.waits import Wait, WaitFollower, WaitPart
 from ganger.domain import events as ev

@@ -13,9 +13,9 @@ from ganger.history.times.moments import Moment
 from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.interpreting.workloads.jobs.ownership import keep_ownership_indexes
 from ganger.store.errors import DamagedEvent
-from ganger.why.doors.audit import NodeUses
 from ganger.worker.cluster_view import ClusterView
 from ganger.worker.folded_log import snapshot_interval
+lazy from ganger.why.doors.audit import NodeUses
 
 BURST_US: Final = SECOND
 """The events within this time belong together, such as a gang's new Pods, or the verdicts of one cycle."""

@@ -26,8 +26,9 @@ from ganger.audit.periods.blockers import Blockers, BlockerSearch
 from ganger.audit.periods.bookmarks import Bookmark, Bookmarks, with_cause_only
 from ganger.audit.periods.cutter import Cutter, LoggedTriggers, OwnEvent, is_same_cause
 from ganger.audit.periods.doubts import Doubt
-from ganger.audit.periods.examination import Examination, RecordedLists, examine_once
+from ganger.audit.periods.examination import Examination, examine_once
 from ganger.audit.periods.exposure import Reach
+from ganger.audit.periods.recorded_lists import RecordedLists
 from ganger.audit.periods.sweep import BURST_US, Sweep
 from ganger.domain import events as ev
 from ganger.domain.kube.times import SECOND

@@ -4,20 +4,15 @@ A rejection during a recorder's first read is examined after the rest of the clu
 gang seems to fit, it is examined again a second later, when the other changes of that moment have arrived.
 """
 
-from collections.abc import Hashable
 from typing import NamedTuple
 
 from ganger.audit.kept_results import KeptResults
-from ganger.audit.periods.examination import (
-    MAX_LIST_US,
-    NO_CAUSE,
-    Examination,
-    RecordedLists,
-    case_in,
-    examine_once,
-)
+from ganger.audit.periods.examination import NO_CAUSE, Examination, case_in, examine_once
+from ganger.audit.periods.periods import JobOutline
+from ganger.audit.periods.recorded_lists import MAX_LIST_US, RecordedLists
 from ganger.audit.periods.sweep import BURST_US, Sweep
 from ganger.domain.kube.phrase import Ref
+from ganger.domain.kube.times import LATEST
 from ganger.domain.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.history.logged_rejections import LoggedRejection
@@ -40,9 +35,19 @@ class Owners(NamedTuple):
     job: Ref
 
 
-def question_about(rejection: LoggedRejection) -> Hashable:
-    """Return what identifies a rejection among kept results. A queue can give its reasons later."""
-    return rejection.gang, rejection.position, rejection.time_of_reasons
+class RejectedJob(NamedTuple):
+    """The job of a rejection. It has no `outline` if the log shows no life of it."""
+
+    owners: Owners
+    outline: JobOutline | None
+
+    def end_of_wait(self, rejection: LoggedRejection) -> int:
+        """Return the time up to which events can change the cause of a rejection, or a doubt about it."""
+        job = self.outline
+        wait = None if job is None else job.waits.get(job.index_at(rejection.position, rejection.at))
+        if wait is None:
+            return rejection.time_of_reasons
+        return max(wait.until, rejection.time_of_reasons) if wait.is_over else LATEST
 
 
 class PastGangs:
@@ -55,12 +60,13 @@ class PastGangs:
         self._lists = RecordedLists(cluster.log)
 
     def owners_of(self, rejection: LoggedRejection) -> Owners:
-        question = question_about(rejection)
-        owners = self._kept.recall(Owners, question)
+        owners = self._kept.recall(Owners, rejection.identity)
         if owners is None:
             state = self._sweep.state_at(self._position_to_examine(rejection))
             owners = _owners_in(self._cluster, state, Ref.parse(rejection.gang))
-            self._kept.keep(owners, question, until=state.at + MAX_LIST_US)  # a recorder's list may go on
+            self._kept.keep(
+                owners, rejection.identity, until=state.at + MAX_LIST_US
+            )  # a recorder's list may go on
         return owners
 
     def examine(self, rejection: LoggedRejection) -> Examination:

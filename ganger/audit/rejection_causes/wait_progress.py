@@ -4,13 +4,13 @@ from collections.abc import Hashable, Iterator
 from contextlib import contextmanager
 from typing import Final
 
-from ganger.audit.periods.bookmarks import Bookmarks
-from ganger.audit.periods.periods import JobOutline
-from ganger.audit.periods.waits import Wait
-from ganger.audit.wait_causes import WaitsOfJobs
 from ganger.history.times.moments import Moment
 from ganger.store.bounded_store import BoundedStore
 from ganger.store.log_reader import LogReader
+lazy from ganger.audit.periods.bookmarks import Bookmarks
+lazy from ganger.audit.periods.periods import JobOutline
+lazy from ganger.audit.periods.waits import Wait
+lazy from ganger.audit.wait_causes import WaitsOfJobs
 
 _MAX_WAITS: Final = 5_000
 

@@ -7,15 +7,14 @@ costly to load. So the rejections are explained in batches, each in the order of
 from collections import defaultdict
 from collections.abc import Callable, Container, Hashable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from functools import cached_property
 from itertools import batched, groupby, islice
 from operator import attrgetter
 from typing import Final, NamedTuple
 
 from ganger.audit.kept_results import KeptResults
 from ganger.audit.periods.finality import LOOK_AHEAD_US, final_moment
-from ganger.audit.periods.periods import JobOutline, Period
-from ganger.audit.periods.waits import Wait
-from ganger.audit.rejection_causes.examination import Owners, PastGangs, question_about
 from ganger.audit.rejection_causes.wait_progress import WaitProgress
 from ganger.audit.rejection_items import Rejection, RejectionCause, to_item
 from ganger.audit.rejections import (
@@ -25,7 +24,6 @@ from ganger.audit.rejections import (
     is_wanted_cause,
     select_rejections,
 )
-from ganger.audit.wait_causes import WaitCauses
 from ganger.domain.kube.phrase import Audience, Phrase, Ref, always_visible
 from ganger.domain.kube.times import LATEST, rfc3339_micro
 from ganger.history.logged_rejections import LoggedRejection
@@ -36,8 +34,12 @@ from ganger.history.times.present import present_time
 from ganger.interpreting.findings.finding import Outlook, Stage
 from ganger.store.read_memory import remembering_reads
 from ganger.store.skipped_damage import left_out_if_unreadable
-from ganger.why.waiting.overview import CheckTimeLimit
+from ganger.why.waiting.time_limit import CheckTimeLimit
 from ganger.worker.cluster_view import ClusterView
+lazy from ganger.audit.periods.periods import JobOutline, Period
+lazy from ganger.audit.periods.waits import Wait
+lazy from ganger.audit.rejection_causes.examination import PastGangs, RejectedJob
+lazy from ganger.audit.wait_causes import WaitCauses
 
 LATE_NOTE: Final = (
     "Some rejections were not examined before the deadline. Allow more time, or ask for a shorter period."
@@ -83,29 +85,22 @@ class _Explained(NamedTuple):
     of_period: Sequence[LoggedRejection]
 
 
-class _Reading(NamedTuple):
+@dataclass
+class _Reading:
     """One look at the log, which ends at the moment `present`, and is final up to `final`."""
 
+    cluster: ClusterView
     present: Moment
     final: Moment
     kept: KeptResults
-    gangs: PastGangs
-    waits: WaitCauses
 
+    @cached_property
+    def gangs(self) -> PastGangs:
+        return PastGangs(self.cluster, self.kept)
 
-class _Job(NamedTuple):
-    """The job of a rejection. It has no `outline` if the log shows no life of it."""
-
-    owners: Owners
-    outline: JobOutline | None
-
-    def end_of_wait(self, rejection: LoggedRejection) -> int:
-        """Return the time up to which events can change the cause of a rejection, or a doubt about it."""
-        job = self.outline
-        wait = None if job is None else job.waits.get(job.index_at(rejection.position, rejection.at))
-        if wait is None:
-            return rejection.time_of_reasons
-        return max(wait.until, rejection.time_of_reasons) if wait.is_over else LATEST
+    @cached_property
+    def waits(self) -> WaitCauses:
+        return WaitCauses(self.cluster, self.present)
 
 
 class _OutOfTime(Exception):
@@ -196,7 +191,7 @@ class WaitExaminer:
         final = min(settled, Moment(head.position, LATEST))
         present = Moment(head.position, max(present_time(cluster), head.at))
         with remembering_reads(cluster.log), KeptResults(cluster, head.position) as kept:
-            yield _Reading(present, final, kept, PastGangs(cluster, kept), WaitCauses(cluster, present))
+            yield _Reading(cluster, present, final, kept)
 
     def _causes_found(self, rejections: Sequence[LoggedRejection]) -> dict[int, _Cause]:
         explained = (each.position for each in rejections if each.position in self._explained)
@@ -295,9 +290,9 @@ class WaitExaminer:
             with left_out_if_unreadable():
                 self._take_cause(rejection, job, period, reading)
 
-    def _find_jobs(self, rejections: Sequence[LoggedRejection], reading: _Reading) -> dict[int, _Job]:
+    def _find_jobs(self, rejections: Sequence[LoggedRejection], reading: _Reading) -> dict[int, RejectedJob]:
         """Return the jobs by the positions of rejections. Those that need a damaged event are left out."""
-        jobs: dict[int, _Job] = {}
+        jobs: dict[int, RejectedJob] = {}
         by_name: dict[Ref, list[JobOutline]] = {}
         for rejection in (each for each in rejections if each.position not in jobs):
             self._require_time()
@@ -306,15 +301,15 @@ class WaitExaminer:
                 if owners.job not in by_name:
                     by_name[owners.job] = reading.waits.jobs_named(owners.job)
                     for job in by_name[owners.job]:
-                        jobs |= {each.position: _Job(owners, job) for each in job.rejections}
+                        jobs |= {each.position: RejectedJob(owners, job) for each in job.rejections}
                 begun = (
                     each for each in by_name[owners.job][::-1] if each.first_position <= rejection.position
                 )
-                jobs.setdefault(rejection.position, _Job(owners, next(begun, None)))
+                jobs.setdefault(rejection.position, RejectedJob(owners, next(begun, None)))
         return jobs
 
     def _take_cause(
-        self, rejection: LoggedRejection, job: _Job, period: Period | None, reading: _Reading
+        self, rejection: LoggedRejection, job: RejectedJob, period: Period | None, reading: _Reading
     ) -> None:
         """Give the cause of a period to all its rejections. If it has none, examine this rejection alone."""
         of_period = [] if period is None else period.rejections
@@ -341,13 +336,13 @@ class WaitExaminer:
         )
         self._explained |= {each.position: _Explained(cause, of_period) for each in sharing}
         if found.is_repeatable:
-            questions = map(question_about, sharing)
+            questions = (each.identity for each in sharing)
             reading.kept.keep(cause, *questions, until=settled + LOOK_AHEAD_US if is_final else LATEST)
 
 
 def _recall_causes(rejections: Sequence[LoggedRejection], reading: _Reading) -> dict[int, _Cause]:
     """Return the kept causes that still hold, by the positions of their rejections."""
-    positions = {question_about(each): each.position for each in rejections}
+    positions = {each.identity: each.position for each in rejections}
     kept = reading.kept.recall_all(_Cause, positions)
     return {
         positions[question]: cause

@@ -1,6 +1,5 @@
 """All jobs of a State that have not started, with their findings. No remedy is searched for."""
 
-import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 
@@ -47,27 +46,8 @@ from ganger.why.waiting.many_jobs import (
     is_counted_by_its_jobs,
 )
 from ganger.why.waiting.overview_items import UNTESTED_NEXT_RUNS, UnstartedJob, UnstartedJobs
+from ganger.why.waiting.time_limit import CheckTimeLimit
 from ganger.worker.cluster_view import ClusterView
-
-
-class CheckTimeLimit:
-    """A time limit for job checks, starting at the first (None: no limit). Counts the skipped checks."""
-
-    def __init__(self, seconds: float | None) -> None:
-        self._seconds, self.refused = seconds, 0
-        self._ends: float | None = None
-
-    def seconds_left(self) -> float | None:
-        """Return None if there is no limit."""
-        return self._seconds if self._ends is None else self._ends - time.monotonic()
-
-    def allows_another(self) -> bool:
-        if self._seconds is None:
-            return True
-        now = time.monotonic()
-        self._ends = self._ends or now + self._seconds
-        self.refused += now >= self._ends
-        return now < self._ends
 
 
 def unstarted_jobs_overview(

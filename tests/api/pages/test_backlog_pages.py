@@ -20,7 +20,7 @@ from ganger.sources.reading.observation_source import ReadTally
 from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.store.files.compression import open_archive
 from ganger.store.files.importing import import_log
-from ganger.why.waiting.overview import CheckTimeLimit
+from ganger.why.waiting.time_limit import CheckTimeLimit
 from support.objects.build import node, pod
 from support.pages.html_pages import Page
 from support.paths import DATA

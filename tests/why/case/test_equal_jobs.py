@@ -18,7 +18,7 @@ from ganger.interpreting.quota.tree import QuotaTree
 from ganger.why.case.equal_jobs import representative_case
 from ganger.why.checks.scheduling.no_room import PodsDoNotFitCheck
 from ganger.why.question import why_job
-from ganger.why.waiting import overview
+from ganger.why.waiting import overview, time_limit
 from ganger.why.waiting.many_jobs import ManyJobs
 from ganger.why.waiting.overview import unstarted_jobs
 from support.objects.build import group, node, pod
@@ -68,7 +68,7 @@ def test_job_list_checks_equal_jobs_once_now_and_once_after_the_running_jobs(clu
 
 
 def test_jobs_that_are_not_checked_in_time_are_counted(cluster, monkeypatch):
-    monkeypatch.setattr(overview, "time", SimpleNamespace(monotonic=count(1).__next__))
+    monkeypatch.setattr(time_limit, "time", SimpleNamespace(monotonic=count(1).__next__))
     jobs = overview.unstarted_jobs_overview(cluster, None, None, within_s=4)
     assert (len(jobs.items), jobs.unchecked, jobs.is_complete) == (4, 5, False)
     assert jobs.lacks[0].startswith("5 jobs ")
