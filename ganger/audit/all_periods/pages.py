@@ -105,7 +105,7 @@ def list_periods(
     with shared.reading(may_be_behind=may_be_behind, give_way=give_way) as final:
         period = parse_period(cluster, EventSelection(since=wanted.since, until=wanted.until))
         last = min(final, _end_of(period, wanted.until))
-        every = _entries_between(shared, wanted, period, after, last)
+        every = _entries_between(shared, wanted, period, after, last, limit)
         of_activity = filter(wanted.wants_activity, every)
         selected = (each for each in of_activity if matches_labels(selector, each.identity.labels))
         for _, of_position in groupby(selected, key=lambda each: max(each.place.position, begins)):
@@ -178,24 +178,36 @@ def _end_of(period: SelectedPeriod, until: str | None) -> Moment:
 
 
 def _entries_between(
-    shared: SharedPeriodList, wanted: PeriodFilter, period: SelectedPeriod, after: Moment, last: Moment
+    shared: SharedPeriodList,
+    wanted: PeriodFilter,
+    period: SelectedPeriod,
+    after: Moment,
+    last: Moment,
+    limit: int | None,
 ) -> Iterator[Entry]:
     """Yield the entries in order. Those before the period, or before the log's start, come in one step."""
     start = Moment(max(period.after, shared.cluster.log.position_before_start()), LATEST)
     if after < start and after < last:
         earlier = shared.entries(after, min(start, last), wanted.wants_namespace, under_way_at=start.position)
         yield from sorted((each for each in earlier if _lasts_until(each, period.since_us)), key=_order)
-    for _, entries in _parts_between(shared, wanted, max(after, start), last):
+    for _, entries in _parts_between(shared, wanted, max(after, start), last, limit):
         yield from entries
 
 
 def _parts_between(
-    shared: SharedPeriodList, wanted: PeriodFilter, after: Moment, last: Moment
+    shared: SharedPeriodList, wanted: PeriodFilter, after: Moment, last: Moment, limit: int | None = None
 ) -> Iterator[tuple[Moment, list[Entry]]]:
-    """Yield the end and the sorted entries of each part of the log that is examined together."""
+    """Yield the end and the sorted entries of each part of the log that is examined together.
+
+    With a `limit`, the first part has only about as many jobs as the page needs.
+    """
     while after < last:
         steps = (after.position + 1) // _POSITIONS_AT_ONCE + 1  # the next page finds the same end
         end = min(Moment(steps * _POSITIONS_AT_ONCE - 1, LATEST), last)
+        if limit is not None and (
+            enough := shared.end_of_step(after.position, wanted.wants_namespace, limit)
+        ):
+            end = min(end, Moment(enough, LATEST))
         yield end, sorted(shared.entries(after, end, wanted.wants_namespace), key=_order)
         after = end
 
