@@ -19,7 +19,7 @@ class WaitProgress:
     """The bookmarks in the waits of one log. Later events do not change them, so readers can share them."""
 
     def __init__(self) -> None:
-        self._bookmarks = BoundedStore[Bookmarks](_MAX_WAITS)
+        self._bookmarks: BoundedStore[Bookmarks] = BoundedStore(_MAX_WAITS)
 
     @contextmanager
     def going_on(self, log: LogReader, waits: WaitsOfJobs, final: Moment) -> Iterator[WaitsOfJobs]:
