@@ -283,12 +283,11 @@ class WaitExaminer:
         with self._progress.going_on(self._cluster.log, waits, reading.final) as with_bookmarks:
             periods = reading.waits.periods_of(with_bookmarks, self._require_time)
         for rejection in (each for each in rejections if each.position not in self._explained):
-            job = jobs[rejection.position]
-            period = None
-            if job.outline is not None and periods[job.outline].periods:
-                period = periods[job.outline].period_at(rejection.position, rejection.at)
+            job, period = jobs[rejection.position].outline, None
+            if job is not None and periods[job].periods:
+                period = periods[job].period_at(rejection.position, rejection.at)
             with left_out_if_unreadable():
-                self._take_cause(rejection, job, period, reading)
+                self._take_cause(rejection, jobs[rejection.position], period, reading)
 
     def _find_jobs(self, rejections: Sequence[LoggedRejection], reading: _Reading) -> dict[int, RejectedJob]:
         """Return the jobs by the positions of rejections. Those that need a damaged event are left out."""
