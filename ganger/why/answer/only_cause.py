@@ -17,10 +17,10 @@ from msgspec import structs
 
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Effect, Finding, Outlook, Stage
+from ganger.interpreting.workloads.controllers.scale_up import autoscaler_of
 from ganger.why.answer.concluding import figured_findings_and_prospect
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
-from ganger.why.checks.common.scale_up import autoscaler_of
 from ganger.why.checks.runner import findings_of
 from ganger.why.outlook.prospect import find_prospect
 
