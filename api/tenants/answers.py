@@ -42,10 +42,16 @@ from ganger.api.tenants.cluster_wide import (
 from ganger.api.tenants.common_words import WORD
 from ganger.api.tenants.names import NameIndex
 from ganger.api.tenants.read_names import ReadNames
-from ganger.api.tenants.texts import ErrorTextRedactor, PageLink, TextRedactor, humanize_hidden_names
+from ganger.api.tenants.texts import (
+    ErrorTextRedactor,
+    PageLink,
+    QuoteRedactor,
+    TextRedactor,
+    humanize_hidden_names,
+)
 from ganger.domain.errors import Forbidden, GangerError
 from ganger.domain.kube.kinds import NAMESPACE, PERSISTENT_VOLUME, VOLUME_ATTACHMENT
-from ganger.domain.kube.phrase import QUEUE_KINDS, always_visible
+from ganger.domain.kube.phrase import QUEUE_KINDS, TenantView, always_visible
 from ganger.domain.kube.wording import HIDDEN
 from ganger.history.lookup.find import without_namesake_hints
 from ganger.report.rows import JobRow
@@ -145,16 +151,31 @@ def make_visibility_predicate(request: Mapping[str, Any]) -> Callable[[str], boo
 
     That function can block, so call it in a thread and without holding a lock.
     """
-    access = user_access_of(request)
-    if access.sees_all:
+    if user_access_of(request).sees_all:
         return always_visible
-    index = _names_of(request) or NameIndex()
+    return _RequestView(request)
 
-    def can_see_object(subject: str) -> bool:
+
+class _RequestView(TenantView):
+    """Shows a queue, or a word of a quote, only if the index has it in a namespace that the user sees.
+
+    So an index that lacks a part of the log hides more, and never less.
+    """
+
+    def __init__(self, request: Mapping[str, Any]) -> None:
+        self._access = user_access_of(request)
+        self._index = _names_of(request) or NameIndex()
+        self._answer: _RedactingResponse = request[_ANSWER]
+
+    def __call__(self, subject: str) -> bool:
         # To look for a volume, or to be told to change it, a user needs a cluster-wide right.
-        return not is_volume(subject) and index.may_see(subject, access.can_see_namespace)
+        return not is_volume(subject) and self._index.may_see(subject, self._access.can_see_namespace)
 
-    return can_see_object
+    def redact_quote(self, text: str, namespace: str) -> str:
+        return self._answer.make_quote_redactor(namespace)(text)
+
+    def note_cause(self, sentence: str) -> None:
+        self._answer.causes.add(sentence)
 
 
 def _cluster_name_of(request: Mapping[str, Any]) -> str:
@@ -177,6 +198,8 @@ class _RedactingResponse:
         self._asked = {
             each.namespace for each in self._access.rights_granted_so_far() if isinstance(each, ResourceRight)
         }
+        self.causes: set[str] = set()
+        """The sentences that were rendered for this user from typed parts."""
         self.known_words = {_cluster_name_of(scope)}
         self._request = bytearray(f"{scope['path']} ".encode() + scope["query_string"] + b" ")
         self._start: Message = {}
@@ -192,9 +215,19 @@ class _RedactingResponse:
                 index.forget_pruned_names()
                 for namespace in self._asked:
                     index.read_manifests_of(namespace)
-            return TextRedactor(index or NameIndex(), sees, self.known_words)
+            return TextRedactor(index or NameIndex(), sees, self.known_words, self.causes)
         written = WORD.findall(unquote_plus(self._request.decode("latin-1")))
         return ErrorTextRedactor(sees, set(written))
+
+    def make_quote_redactor(self, namespace: str) -> QuoteRedactor:
+        """Build a redactor for the texts that other programs wrote about the objects of a namespace."""
+        index = _names_of(self._scope)
+        sees = partial(self._can_see_namespace, index)
+        known = self.known_words
+        if index is not None and namespace and sees(namespace):
+            index.read_manifests_of(namespace)
+            known = known | {namespace}
+        return QuoteRedactor(index or NameIndex(), sees, known)
 
     def _can_see_namespace(self, index: ReadNames | None, namespace: str) -> bool:
         """Return whether the user may see a namespace. That of an authorized request is always visible.
@@ -246,6 +279,7 @@ class _RedactingResponse:
     def drop_bodies(self) -> None:
         """Free the request and the answer. This object and its scope wait for the garbage collector."""
         self._request, self._unsent = bytearray(), b""
+        self.causes.clear()
 
     @property
     def _headers(self) -> MutableHeaders:

@@ -23,6 +23,7 @@ from ganger.api.tenants.common_words import WORD, is_common_word, may_be_name
 from ganger.api.tenants.names import CLUSTER_WIDE, NameIndex, namespace_of
 from ganger.domain.kube.phrase import mask_namespace_and_name
 from ganger.domain.kube.wording import HIDDEN
+from ganger.questions.named_objects import is_well_known_kind
 
 HIDDEN_KEY: Final = f"{HIDDEN}/{HIDDEN}"
 
@@ -62,8 +63,18 @@ def humanize_hidden_names(text: str) -> str:
 class TextRedactor:
     """Hides the names of namespaces that the user may not see, in the texts of one response."""
 
-    def __init__(self, index: NameIndex, sees: Callable[[str], bool], known: Container[str]) -> None:
-        """`known` has the words that the user knows, whatever the index says."""
+    def __init__(
+        self,
+        index: NameIndex,
+        sees: Callable[[str], bool],
+        known: Container[str],
+        causes: Container[str] = (),
+    ) -> None:
+        """`known` has the words that the user knows, whatever the index says.
+
+        `causes` are the sentences that were rendered for the user from typed parts. No word is hidden there.
+        """
+        self._causes = causes
         self.sees = sees
         self._index = index
         self._known = known
@@ -102,9 +113,11 @@ class TextRedactor:
         return _PATH.sub(self._redact_path, url)
 
     def _redact_free_text(self, text: str) -> str:
+        is_cause = text in self._causes
         text = _SERVICE_ACCOUNT.sub(self._redact_service_account, text)
         text = _KEY_IN_TEXT.sub(self._redact_namespaced_name, _PATH.sub(self._redact_path, text))
-        text = WORD.sub(self._redact_word, text)
+        if not is_cause:
+            text = WORD.sub(self._redact_word, text)
         return humanize_hidden_names(text) if HIDDEN in text else text
 
     def _redact_service_account(self, found: re.Match[str]) -> str:
@@ -123,7 +136,9 @@ class TextRedactor:
     def _may_be_namespaced_name(self, found: re.Match[str]) -> bool:
         """Return whether a match `a/b` may be a `namespace/name`, unlike ordinary words such as `and/or`."""
         word = found["namespace"]
-        return self._index.is_namespace(word) or not (is_common_word(word) or self._is_visible_word(word))
+        if self._index.is_namespace(word):
+            return True
+        return not (is_common_word(word) or is_well_known_kind(word) or self._is_visible_word(word))
 
     def _redact_word(self, found: re.Match[str]) -> str:
         word = found[0]
@@ -159,6 +174,13 @@ class TextRedactor:
         if may_be_uid or _CUT.match(text, found.end()):
             return True
         return any(map(self._sees_owner, self._owners_told(word, alone=word == text and word.isalpha())))
+
+
+class QuoteRedactor(TextRedactor):
+    """Redacts texts that ganger did not write. It need not have read them: any unknown word is hidden."""
+
+    def _may_be_from_foreign_message(self, found: re.Match[str]) -> bool:
+        return True
 
 
 class ErrorTextRedactor(TextRedactor):

@@ -1,8 +1,9 @@
 """Phrases: ganger's own words, with the objects that they name stored apart until a reader is known.
 
-So an object of another namespace is hidden before the sentence exists, and no code has to search a sentence.
+So an object of another namespace is hidden before the sentence exists, and only a quoted text is searched.
 """
 
+from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
@@ -90,7 +91,10 @@ class ForExisting(msgspec.Struct, frozen=True):
 
 
 class QuotedText(msgspec.Struct, frozen=True):
-    """The message of another program, or a piece of it. Any word in it can be a name of another namespace."""
+    """Text that ganger did not write: the message of another program, a piece of it, or a queue's selector.
+
+    Any word in it can be a name of another namespace.
+    """
 
     text: str
 
@@ -102,6 +106,22 @@ Phrase = tuple[Part, ...]
 
 def always_visible(subject: str) -> bool:
     return True
+
+
+class TenantView(ABC):
+    """The function `sees` for a user of a server who may not see all namespaces."""
+
+    @abstractmethod
+    def __call__(self, subject: str) -> bool:
+        """Return whether the user may see the object."""
+
+    @abstractmethod
+    def redact_quote(self, text: str, namespace: str) -> str:
+        """Hide all that may be a name of others in a quoted text about an object of `namespace`."""
+
+    @abstractmethod
+    def note_cause(self, sentence: str) -> None:
+        """Note that a sentence was rendered for this user, so that the server hides no more of its words."""
 
 
 class Audience(NamedTuple):
@@ -125,6 +145,34 @@ class Audience(NamedTuple):
         """Render `phrase` for this reader: `Job eval`, `Job other/eval` or `a Job in another namespace`."""
         return "".join(map(self._render_part, phrase))
 
+    def render_cause(self, phrase: Phrase) -> str:
+        """Render a fact of a finding. A server relies on its types, since it may come from the store."""
+        sentence = self.render(phrase)
+        if isinstance(self.sees, TenantView):
+            self.sees.note_cause(sentence)
+        return sentence
+
+    def quote(self, text: str) -> str:
+        """Return what this reader may see of a text that ganger did not write."""
+        if isinstance(self.sees, TenantView):
+            return self.sees.redact_quote(text, self.namespace)
+        return text
+
+    def narrow(self, phrase: Phrase) -> Phrase:
+        """Put the objects in `phrase` into this reader's words, for a sentence that others can get, too.
+
+        Queues and quoted texts keep their types, since those others may see less of them.
+        """
+        narrowed: list[Part] = []
+        for part in phrase:
+            if isinstance(part, QuotedText) or _is_queue(part):
+                narrowed.append(part)
+            elif isinstance(part, Private) and self.sees(part.about.subject):
+                narrowed.append(msgspec.structs.replace(part, text=self.narrow(_as_phrase(part.text))))
+            else:
+                narrowed.append(self._render_part(part))
+        return tuple(narrowed)
+
     def mask_subject(self, subject: str) -> str:
         """Return `Kind/namespace/name`, with the names replaced by `***` if this reader may not see it."""
         return subject if self.sees(subject) else mask_namespace_and_name(subject)
@@ -132,10 +180,12 @@ class Audience(NamedTuple):
     def _render_part(self, part: Part) -> str:
         if isinstance(part, str):
             return part
-        if isinstance(part, ForExisting | QuotedText):
+        if isinstance(part, ForExisting):
             return part.text
+        if isinstance(part, QuotedText):
+            return self.quote(part.text)
         if isinstance(part, Private):
-            return self.render(phrase(part.text)) if self.sees(part.about.subject) else part.otherwise
+            return self.render(_as_phrase(part.text)) if self.sees(part.about.subject) else part.otherwise
         if isinstance(part, RefList):
             return " and ".join(self._render_refs_grouped_by_kind(part.refs))
         if not self.sees(part.subject):
@@ -148,6 +198,15 @@ class Audience(NamedTuple):
                 yield f"{by_count(len(keys), kind, plural(kind))} {first_few(keys)}"
             if count > len(keys):
                 yield _describe_in_other_namespace(kind, count - len(keys))
+
+
+def _is_queue(part: Part) -> bool:
+    refs = part.refs if isinstance(part, RefList) else (part,)
+    return any(isinstance(each, Ref) and each.kind in QUEUE_KINDS for each in refs)
+
+
+def _as_phrase(words: str | Phrase) -> Phrase:
+    return (words,) if isinstance(words, str) else words
 
 
 def mask_namespace_and_name(subject: str) -> str:
@@ -164,12 +223,17 @@ def _describe_in_other_namespace(kind: str, count: int) -> str:
 
 def phrase(*words: str | Phrase) -> Phrase:
     """Concatenate strings and phrases into one phrase. Third-party plugins supply plain strings."""
-    return tuple(part for each in words for part in ((each,) if isinstance(each, str) else each))
+    return tuple(part for each in words for part in _as_phrase(each))
 
 
 def refs_in(phrases: Iterable[Phrase]) -> Iterator[Ref]:
     """Yield the object references in the phrases, in order, including duplicates."""
     return (part for phrase in phrases for part in phrase if isinstance(part, Ref))
+
+
+def name_of_queue(kind: str, name: str) -> Private:
+    """Return the bare name of a queue, which is `(hidden)` for the readers who may not see that queue."""
+    return Private(Ref(kind, "", name), name, HIDDEN)
 
 
 def join_phrases(phrases: Iterable[Phrase], gap: str = ", ") -> Phrase:

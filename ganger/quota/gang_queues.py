@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator
 
 from msgspec.structs import replace
 
+from ganger.domain.kube.phrase import Audience
 from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.kube.resources import CPU, to_quantity
 from ganger.domain.kube.times import rfc3339
@@ -45,7 +46,8 @@ def kai_queues(state: State, manifests_at: ManifestsAt) -> QueuesOfSystem:
     if not listed.queues:
         return listed
     shares = fair_shares_in(state, manifests_at)
-    notes = [f"ganger cannot tell the fair share, because {each}." for each in shares.doubts]
+    doubts = map(Audience().render, shares.doubts)
+    notes = [f"ganger cannot tell the fair share, because {each}." for each in doubts]
     if shares.of and any(each.waiters for each in listed.queues):  # past use matters only if Queues compete
         notes.append(f"{NO_PAST_USE}.")
     queues = tuple(_with_fair_share(each, shares.of.get(each.name, {})) for each in listed.queues)

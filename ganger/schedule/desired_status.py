@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.messages import PREEMPTED
+from ganger.domain.kube.phrase import Audience, phrase
 from ganger.domain.kube.times import SECOND
 from ganger.domain.objects import (
     DISRUPTION_TARGET,
@@ -122,7 +123,7 @@ def futile_scale_up_message(state: State, entity: Entity, now: int) -> str:
     if obstacle is None:
         return ""
     who = karpenter.KARPENTER if read_node_pools(state) else "A node autoscaler, if there is one,"
-    return f"{who} is not asked for nodes: {obstacle.why}."
+    return Audience().render(phrase(f"{who} is not asked for nodes: ", obstacle.why, "."))
 
 
 def is_node_arriving(state: State, pod: Pod, now: int) -> bool:

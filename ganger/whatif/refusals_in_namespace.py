@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from ganger.audit.refusals.by_api_server import jobs_in_state
 from ganger.domain.kube.kinds import POD
-from ganger.domain.kube.phrase import Audience, Phrase, Ref
+from ganger.domain.kube.phrase import Audience, Phrase, QuotedText, Ref
 from ganger.domain.kube.wording import count_noun
 from ganger.history.lookup.jobs import top_owner_of
 from ganger.interpreting.findings.codes import Code
@@ -69,7 +69,7 @@ def _refused_jobs(logged: Case, with_change: Case, namespaces: Container[str]) -
 
 def _finding_of(refused: list[_RefusedJob]) -> Finding:
     (job, refusal), *others = refused
-    refuser: Phrase = (f"the webhook {refusal.name}",)
+    refuser: Phrase = ("the webhook ", QuotedText(refusal.name))
     if refusal.code == Code.CREATION_POLICY_DENIED:
         refuser = (Ref(ADMISSION_POLICY.kind.name, "", refusal.name),)
     is_down = refusal.code == Code.CREATION_WEBHOOK_FAILED

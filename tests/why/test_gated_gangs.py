@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 
 from ganger.domain.kube.kinds import NODE, POD_GROUP
+from ganger.domain.kube.phrase import Audience
 from ganger.interpreting.describing.figures.causes import CauseKind
 from ganger.interpreting.workloads.gang_systems.missing_quota import parse_missing_quota
 from ganger.queue.listing import queue_listing_of
@@ -112,7 +113,7 @@ def test_missing_quota_is_parsed_from_kueue_message(
 ) -> None:
     found = parse_missing_quota(message)
     assert [each.text for each in found] == texts
-    assert [each.remedy_text for each in found] == remedies
+    assert [Audience().render(each.remedy) for each in found] == remedies
 
 
 @pytest.mark.parametrize(

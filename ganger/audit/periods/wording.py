@@ -56,8 +56,8 @@ def _render_cause(period: Period, audience: Audience) -> PeriodCause | None:
         position=found.position,
         code=found.code,
         outlook=found.outlook,
-        summary=audience.render(found.summary),
-        detail=audience.render(found.detail),
+        summary=audience.render_cause(found.summary),
+        detail=audience.render_cause(found.detail),
     )
 
 

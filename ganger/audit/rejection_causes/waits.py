@@ -210,8 +210,8 @@ class WaitExaminer:
                 job=cause.job,
                 code=cause.code,
                 outlook=cause.outlook,
-                summary=audience.render(cause.summary),
-                detail=audience.render(cause.detail),
+                summary=audience.render_cause(cause.summary),
+                detail=audience.render_cause(cause.detail),
                 exact=cause.is_exact,
             )
         return rendered

@@ -6,7 +6,7 @@ No code compares these words. It decides by the `cause` and the `detail` of a st
 from collections import Counter
 from typing import Final, assert_never
 
-from ganger.domain.kube.phrase import Audience, Phrase, Ref, RefList, join_first_few
+from ganger.domain.kube.phrase import Audience, Phrase, QuotedText, Ref, RefList, join_first_few
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import by_count, first_few
 from ganger.interpreting.findings.stops import (
@@ -69,7 +69,7 @@ def describe_stop(stop: Stop) -> Phrase:
     """Return the words that follow the job's name, such as `was preempted by Job hot after 40m`."""
     words = (*_describe_cause(stop), time_run_suffix(stop))
     if stop.cause is StopCause.PREEMPTED_BY_SCHEDULER and stop.detail:
-        words = (*words, _detail_suffix(stop))
+        words = (*words, *_detail_suffix(stop))
     return words
 
 
@@ -92,7 +92,7 @@ def describe_stop_as_cause(stop: Stop) -> Phrase:
         case StopCause.CONTAINER_FAILED if stop.exit_code and not stop.detail:
             words = f"{container} exited with code {stop.exit_code}"
         case StopCause.CONTAINER_FAILED if stop.detail != StopDetail.ALL_CONTAINERS_RESTARTED:
-            words = f"{container} failed{_detail_suffix(stop)}"
+            return f"{container} failed", *_detail_suffix(stop)
         case StopCause.EVICTED_BY_KUBELET:
             pod = f"Pod {stop.pod}" if stop.pod else "a Pod"
             words = f"{pod} was {describe_kubelet_eviction(stop)}"
@@ -125,8 +125,8 @@ def describe_last_eviction(stops: JobStops, *, names_pods: bool) -> Phrase:
     if stop.cause in PREEMPTIONS:
         by: Phrase = () if stop.preemptor is None else (" by ", RefList.of(stop.preemptor))
         return (f"{victims} preempted at {rfc3339(stop.at)}", *by)
-    reason = f" ({stop.said.reason})" if stop.said else ""
-    return (f"{victims} evicted at {rfc3339(stop.at)}{reason}",)
+    reason: Phrase = (" (", QuotedText(stop.said.reason), ")") if stop.said else ()
+    return f"{victims} evicted at {rfc3339(stop.at)}", *reason
 
 
 def _is_eviction(stop: Stop) -> bool:
@@ -161,11 +161,11 @@ def _describe_cause(stop: Stop) -> Phrase:
                 return ("was preempted by ", Ref.parse(stop.preemptor))
             words = f"was preempted{by}"
         case StopCause.EVICTED_BY_QUEUE | StopCause.EVICTED:
-            words = f"was evicted{by}{detail}"
+            return f"was evicted{by}", *detail
         case StopCause.EVICTED_BY_KUBELET if stop.detail in POD_LIMITS:
             words = f"exceeded {describe_detail(stop)}"
         case StopCause.EVICTED_BY_KUBELET:
-            words = f"was evicted by the kubelet of {node}{detail}"
+            return f"was evicted by the kubelet of {node}", *detail
         case StopCause.DELETED:
             words = "was stopped by the deletion of a Pod"
         case StopCause.DRAINED if stop.detail == StopDetail.DELETION:
@@ -175,17 +175,17 @@ def _describe_cause(stop: Stop) -> Phrase:
         case StopCause.SCALED_DOWN:
             words = f"was evicted by {stop.by or 'an autoscaler'} to remove {node}"
         case StopCause.NODE_LOST if len(stop.nodes) > 1:
-            words = f"lost nodes {first_few(stop.nodes)}{detail}"
+            return f"lost nodes {first_few(stop.nodes)}", *detail
         case StopCause.NODE_LOST:
-            words = f"lost {node}{detail}"
+            return f"lost {node}", *detail
         case StopCause.PROBE_FAILED:
             words = f"was stopped by a failed {probe_name(stop)} of {container}"
         case StopCause.CONTAINER_FAILED if stop.detail == StopDetail.ALL_CONTAINERS_RESTARTED:
             words = RESTARTED_BY_RULE
         case StopCause.CONTAINER_FAILED:
-            words = f"was stopped by a failure of {container}{detail}"
+            return f"was stopped by a failure of {container}", *detail
         case StopCause.RESTARTED_BY_OPERATOR:
-            words = f"was restarted by {stop.by or 'its operator'}{detail}"
+            return f"was restarted by {stop.by or 'its operator'}", *detail
         case unknown:
             assert_never(unknown)
     return (words,)
@@ -200,9 +200,12 @@ def describe_detail(stop: Stop | StopSign) -> str:
     return stop.detail
 
 
-def _detail_suffix(stop: Stop) -> str:
+def _detail_suffix(stop: Stop) -> Phrase:
     detail = describe_detail(stop)
-    return f" ({detail})" if detail else ""
+    if not detail:
+        return ()
+    is_reported = detail == stop.detail and detail not in StopDetail
+    return " (", QuotedText(detail) if is_reported else detail, ")"
 
 
 def probe_name(stop: Stop) -> str:

@@ -3,9 +3,8 @@
 from collections.abc import Iterator, Mapping
 from itertools import islice
 
-from ganger.domain.kube.phrase import MAX_SHOWN, Phrase, Private, Ref, join_first_few
+from ganger.domain.kube.phrase import MAX_SHOWN, Phrase, Private, Ref, join_first_few, name_of_queue
 from ganger.domain.kube.readable_amounts import format_amount, format_amount_pair
-from ganger.domain.kube.wording import first_few
 from ganger.interpreting.findings.quota_shortage import QuotaHolder, QuotaRow, QuotaShortage, SharedLimit
 from ganger.interpreting.findings.shortage import Horizon
 from ganger.interpreting.findings.shortage_words.holders import runs_until_deleted
@@ -80,10 +79,14 @@ def _cohort_details(row: QuotaRow, limit: SharedLimit, horizon: Horizon) -> Iter
     else:
         yield (f"{limit.owner} shares {amount}{_usage_text(row, limit.used, limit.amount, horizon)}",)
     for queue, kept in limit.kept[:MAX_SHOWN]:
-        yield (f"the lendingLimit of ClusterQueue {queue} reserves {_amount(row, kept)}",)
+        yield ("the lendingLimit of ClusterQueue ", _queue(queue), f" reserves {_amount(row, kept)}")
     if limit.borrowed and horizon is not Horizon.IF_EMPTY:
-        loans = (f"{queue} has borrowed {_amount(row, loan)}" for queue, loan in limit.borrowed)
-        yield (f"ClusterQueue {first_few(loans)}",)
+        loans = ((_queue(queue), f" has borrowed {_amount(row, loan)}") for queue, loan in limit.borrowed)
+        yield ("ClusterQueue ", *join_first_few(loans))
+
+
+def _queue(name: str) -> Private:
+    return name_of_queue("ClusterQueue", name)
 
 
 def _usage_text(row: QuotaRow, used: int, limit: int, horizon: Horizon) -> str:

@@ -158,11 +158,11 @@ def render_finding(finding: Finding, audience: Audience) -> ShownFinding:
         stage=finding.stage,
         code=finding.code,
         status=finding.status,
-        text=audience.render(finding.sentence),
-        summary=audience.render(finding.summary),
-        clauses=tuple(map(audience.render, facts)),
+        text=audience.render_cause(finding.sentence),
+        summary=audience.render_cause(finding.summary),
+        clauses=tuple(map(audience.render_cause, facts)),
         objects=tuple(filter(audience.sees, dict.fromkeys(ref.subject for ref in refs))),
-        said=None if finding.said is None else render_quote(finding.said),
+        said=None if finding.said is None else render_quote(finding.said, audience),
         agrees=finding.agrees,
         repeats=bool(finding.repeats),
         topic=finding.topic or msgspec.UNSET,
@@ -206,7 +206,7 @@ def render_warnings(
         conditions[key] = conditions.get(key) or condition
     return tuple(
         ShownWarning(
-            **msgspec.structs.asdict(render_quote(said)),
+            **msgspec.structs.asdict(render_quote(said, audience)),
             objects=tuple(objects),
             last=rfc3339(said.last) if said.last else "",
             condition=conditions[key] or msgspec.UNSET,
@@ -215,7 +215,7 @@ def render_warnings(
     )
 
 
-def render_quote(quote: Quoted) -> ShownQuote:
+def render_quote(quote: Quoted, audience: Audience) -> ShownQuote:
     since = rfc3339(quote.since) if quote.since else ""
-    message = shorten_message(quote.message, LONGEST_TEXT)
-    return ShownQuote(by=quote.by, reason=quote.reason, message=message, since=since)
+    message = audience.quote(shorten_message(quote.message, LONGEST_TEXT))
+    return ShownQuote(by=quote.by, reason=audience.quote(quote.reason), message=message, since=since)

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from fractions import Fraction
 from typing import Final, NamedTuple
 
+from ganger.domain.kube.phrase import Part, Phrase, join_phrases, name_of_queue
 from ganger.interpreting.quota.gang_queues import (
     ByResource,
     GangQueue,
@@ -55,20 +56,24 @@ class KaiShares(NamedTuple):
 
     of: Mapping[str, ByResource]
     total: ByResource
-    doubts: tuple[str, ...] = ()
+    doubts: tuple[Phrase, ...] = ()
+
+    @classmethod
+    def unknown(cls, total: ByResource, *why: Part) -> KaiShares:
+        return cls({}, total, (why,))
 
 
 def fair_shares(tree: GangQueues, total: ByResource) -> KaiShares:
     """Compute each queue's fair share of `total`. Past use, for time-based fair share, is ignored."""
     if tree.problems:
-        return KaiShares({}, total, (f"Queue {min(tree.problems)} cannot be read",))
+        return KaiShares.unknown(total, "Queue ", *_name_queues([min(tree.problems)]), " cannot be read")
     if cycle := [name for name in sorted(tree.queues) if tree.path_to_root(name)[-1].parent == name]:
-        return KaiShares({}, total, (f"the parents of Queues {', '.join(cycle)} form a cycle",))
+        return KaiShares.unknown(total, "the parents of Queues ", *_name_queues(cycle), " form a cycle")
     children: dict[str | None, list[GangQueue]] = {}
     for queue in sorted(tree.queues.values(), key=lambda each: (each.created, each.name)):
         children.setdefault(queue.parent, []).append(queue)
     shares: dict[str, dict[str, int]] = {name: {} for name in tree.queues}
-    doubts: list[str] = []
+    doubts: list[Phrase] = []
     ahead: list[tuple[str | None, ByResource]] = [(None, total)]
     while ahead:
         parent, amounts = ahead.pop()
@@ -77,11 +82,15 @@ def fair_shares(tree: GangQueues, total: ByResource) -> KaiShares:
         for resource, amount in amounts.items():
             demand = {name: each.get(resource, 0) for name, each in wanted.items()}
             if (parts := divide_among_siblings(resource, amount, siblings, demand)) is None:
-                doubts.append(f"the overQuotaWeight for {resource} is 0 in all of {', '.join(demand)}")
+                doubts.append((f"the overQuotaWeight for {resource} is 0 in all of ", *_name_queues(demand)))
             for name, part in (parts or {}).items():
                 shares[name][resource] = part
         ahead += ((each.name, shares[each.name]) for each in siblings)
     return KaiShares(shares, total, tuple(doubts))
+
+
+def _name_queues(names: Iterable[str]) -> Phrase:
+    return join_phrases((name_of_queue("Queue", name),) for name in names)
 
 
 def _total_demand(tree: GangQueues, name: str) -> ByResource:

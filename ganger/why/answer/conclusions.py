@@ -237,8 +237,11 @@ def _redact_explanation(explanation: Explanation, audience: Audience) -> Explana
     bound = explanation.bound
     if explanation.object.kind == "Node":
         bound = tuple(replace(each, pods=_redact_pod_keys(each.pods, audience)) for each in bound)
+    if (said := explanation.scheduler) is not None:
+        said = replace(said, reason=audience.quote(said.reason), message=audience.quote(said.message))
     return replace(
         explanation,
+        scheduler=said,
         holders=tuple(_redact_job(each, audience) for each in explanation.holders),
         overtaken_by=tuple(_redact_job(each, audience) for each in explanation.overtaken_by),
         preemption=_redact_preemption(explanation.preemption, audience),

@@ -136,7 +136,7 @@ def _render_stop(stop: Stop, audience: Audience) -> ShownStop:
         node=stop.node or None,
         ran_seconds=None if stop.ran_for is None else stop.ran_for // SECOND,
         text=audience.render(describe_whole_stop(stop)),
-        said=render_quote(stop.said) if stop.said and may_quote else None,
+        said=render_quote(stop.said, audience) if stop.said and may_quote else None,
     )
 
 

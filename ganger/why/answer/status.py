@@ -7,7 +7,7 @@ from msgspec import structs
 
 from ganger.advising.not_judged import describe_unmodelled_factor
 from ganger.advising.unmodelled_reasons import classify_reason
-from ganger.domain.kube.phrase import Phrase, Ref
+from ganger.domain.kube.phrase import Audience, Phrase, QuotedText, Ref
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.objects import Group, Pod
@@ -20,6 +20,7 @@ from ganger.interpreting.describing.next_try import describe_min_count_shortfall
 from ganger.interpreting.describing.stop_words import describe_last_eviction
 from ganger.interpreting.findings.codes import Code, Trait, codes_with
 from ganger.interpreting.findings.finding import Effect, Finding, Stage
+from ganger.interpreting.workloads.gang_systems.adapter import GangSystemAdapter
 from ganger.interpreting.workloads.read_scope import forbidden_resources
 from ganger.interpreting.workloads.trimming.verdicts import GATED
 from ganger.why.answer.conclusions import SchedulingStatus
@@ -132,7 +133,7 @@ def _status_for_other_scheduler(
             gated = replace(status, verdict=VerdictKind.GATED, summary=(gate.text,), hold=gate)
             return replace(gated, cause=None, is_queue_known=False)
         case SchedulingState.GATED:
-            return replace(status, summary=(reported.message,)) if reported.message else status
+            return replace(status, summary=(QuotedText(reported.message),)) if reported.message else status
         case _:
             return _status_if_not_refused(unit, status, findings)
 
@@ -143,11 +144,7 @@ def _not_admitted_status(
     """Return the status of a job that a queue gates. Only the queue may remove its scheduling gates."""
     system, quorum = unit.reported.gating_system, status.quorum
     assert system is not None
-    message = f"{system.not_admitted}: {unit.reported.message or f'{system.system} has not said why'}"
-    if not unit.reported.message and forbidden_resources(unit.state):
-        message = system.not_admitted
-    if unit.reported.admitted:
-        message = f"admitted, but {system.system} has not released its Pods yet"
+    summary = _describe_not_admitted(unit, system)
     if unit.group is not None and quorum is not None and quorum.created:
         quorum = structs.replace(quorum, missing=describe_min_count_shortfall(unit.state, unit.group))
     elif quorum is not None:
@@ -157,16 +154,26 @@ def _not_admitted_status(
     return replace(
         status,
         verdict=VerdictKind.PARTLY_SCHEDULED if running else VerdictKind.GATED,
-        summary=(message,),
+        summary=summary,
         notes=(
             (f"{count_noun(running, 'member')} running",) if running else (),
             *(given_up.clauses if given_up else [(f"it is waiting for {system.system}",)]),
         ),
         cause=_not_admitted_cause(case, unit, findings),
-        hold=Gate(plugin=system.system, text=message),
+        hold=Gate(plugin=system.system, text=Audience().render(summary)),
         woken_by=(),
         quorum=quorum,
     )
+
+
+def _describe_not_admitted(unit: SchedulingUnit, system: GangSystemAdapter) -> Phrase:
+    if unit.reported.admitted:
+        return (f"admitted, but {system.system} has not released its Pods yet",)
+    if unit.reported.message:
+        return f"{system.not_admitted}: ", QuotedText(unit.reported.message)
+    if forbidden_resources(unit.state):
+        return (system.not_admitted,)
+    return (f"{system.not_admitted}: {system.system} has not said why",)
 
 
 def _not_admitted_cause(case: Case, unit: SchedulingUnit, findings: Sequence[Finding]) -> RootCause | None:
@@ -189,7 +196,7 @@ def _refused_status(unit: SchedulingUnit, status: SchedulingStatus) -> Schedulin
     """Return the status of Pods that ganger refuses, with the scheduler's message as the summary."""
     found = status.summary if status.cause is None else status.cause.phrase
     unsaid = (f"no message from {unit.scheduler} was found, but ganger finds that ", *found)
-    summary = (unit.reported.message,) if unit.reported.message else unsaid
+    summary = (QuotedText(unit.reported.message),) if unit.reported.message else unsaid
     at = LogMoment(position=unit.state.position, time=status.at.time)  # a dry run is not in the log
     is_withheld = unit.reported.withholds_preemption or unit.preempts_only_in_dry_run
     if is_withheld and status.verdict is VerdictKind.WAITING_ON_PREEMPTION:
@@ -202,7 +209,7 @@ def _status_if_not_refused(
 ) -> SchedulingStatus:
     """Return the status of another scheduler's Pods if ganger finds room for them, or cannot tell."""
     reported, opinion = unit.reported, unit.dry_run.opinion
-    status = replace(status, summary=(reported.message,), cause=None, is_queue_known=False)
+    status = replace(status, summary=(QuotedText(reported.message),), cause=None, is_queue_known=False)
     if status.verdict is not VerdictKind.PARTLY_SCHEDULED:
         verdict = VerdictKind.PENDING if reported.refusal is None else VerdictKind.UNSCHEDULABLE
         status = replace(status, verdict=verdict)

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from ganger.advising.not_judged import RESOURCE_CLAIMS, UNREAD_NODES, UNREAD_PODS, VOLUMES
 from ganger.advising.unmodelled_reasons import sanitized_reasons
 from ganger.domain.kube.kinds import NODE
-from ganger.domain.kube.phrase import Phrase
+from ganger.domain.kube.phrase import Phrase, QuotedText
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.figures.causes import CauseKind
 from ganger.interpreting.findings.codes import Code, Trait
@@ -117,18 +117,19 @@ def with_scheduler_message(case: Case, findings: list[Finding]) -> list[Finding]
         is_quotable = main.said is None and not message.is_of_earlier_pod
         return [replace(main, said=said), *rest[1:]] if is_quotable else findings
     follow_up: Phrase = ()
+    warned = (f"its scheduler {said.by} reported ", QuotedText(said.reason))
     if message.is_of_earlier_pod:
-        summary = f"its scheduler {said.by} reported {said.reason}, and has not placed its new Pods"
+        summary = (*warned, ", and has not placed its new Pods")
         clause: Phrase = (
             f"{said.by}, which ganger does not model, gave that warning to the earlier ",
             message.pod,
         )
         follow_up = (SUBMIT_AGAIN,)
     else:
-        summary = f"its scheduler {said.by} reported {said.reason}, and has not placed it"
+        summary = (*warned, ", and has not placed it")
         reason = "the reason" if names_cause(case, said) else "no reason"
         clause = (f"{said.by}, which ganger does not model, gives {reason} in an Event of ", message.pod)
-    reported = _reported_cause_finding(Stage.SCHEDULING, (summary,), (clause,), follow_up=follow_up)
+    reported = _reported_cause_finding(Stage.SCHEDULING, summary, (clause,), follow_up=follow_up)
     remedy = heed_message_or_read_log(case, Stage.SCHEDULING, said, reported.remedies[0])
     reported = replace(reported, said=said, remedies=(remedy,))
     others = (each for each in rest if each.topic is not Topic.NO_CAUSE)

@@ -720,6 +720,8 @@ def test_unknown_fields_of_foreign_records_are_hidden_in_chunked_streams(api: Ap
         ("didn't match pod affinity/anti-affinity rules", None),
         ("Insufficient nvidia.com/gpu since 2026-01-01T00:00:00Z", None),
         ('cannot get resource "pods/why"', None),
+        ("To test one, ask `ganger why cronjob/NAME`.", None),
+        ("ganger why rayjob/twin-0 -n default", None),
     ],
 )
 def test_plain_text_redaction_replaces_only_foreign_names_and_uids(

@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 from ganger.domain.kube.label_difference import find_unmet_node_labels
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.node_selectors import selector_text
+from ganger.domain.kube.phrase import join_phrases, phrase
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import format_amount
 from ganger.domain.kube.taints import format_taint, is_taint_tolerated
@@ -39,6 +40,7 @@ from ganger.interpreting.workloads.reporters.cluster_autoscaler import (
     ScaleUpObstacle,
     count_refusal_reasons,
     has_reason,
+    quote_first_few,
     short_group_name,
     size_obstacle,
     taint_keys_in,
@@ -175,7 +177,7 @@ class NodeGroups:
         obstacles = [*map(self._mismatch_obstacle, missed), *self._with_details(left, message)]
         found = _join_alternatives(obstacles or list(reasons))
         if found and missed and not left and AT_MAXIMUM in reasons:
-            return found._replace(why=f"{found.why}, so a higher maximum size alone would not help")
+            return found._replace(why=phrase(found.why, ", so a higher maximum size alone would not help"))
         return found
 
     @cached_property
@@ -266,8 +268,9 @@ class NodeGroups:
                 f"request at most {sizes}, less what DaemonSets take, or add a node group with larger nodes"
             )
             parts.append(ScaleUpObstacle(f"a new node would have only {sizes}", cure, Distance.INSTANCE_TYPE))
-        why = ", and ".join(each.why for each in parts)
-        return ScaleUpObstacle(why, "; and ".join(each.remedy for each in parts), parts[-1].distance)
+        why = join_phrases((phrase(each.why) for each in parts), ", and ")
+        remedy = join_phrases((phrase(each.remedy) for each in parts), "; and ")
+        return ScaleUpObstacle(why, remedy, parts[-1].distance)
 
     def _selector_obstacle(self, nodes: Sequence[NodeFacts]) -> ScaleUpObstacle:
         """Suggest the label that `nodes` have in place of the selected label."""
@@ -288,7 +291,9 @@ class NodeGroups:
         for reason in reasons:
             if reason == UNTOLERATED_TAINT:
                 seen = {taint.key for node in nodes for taint in node.taints}
-                yield taint_obstacle(first_few(key for key in taint_keys_in(message) if key not in seen))
+                yield taint_obstacle(
+                    quote_first_few(key for key in taint_keys_in(message) if key not in seen)
+                )
             elif reason == WRONG_LABELS:
                 yield self._selector_obstacle(nodes)
             elif reason not in short:
@@ -330,21 +335,26 @@ def _group_obstacles(groups: Sequence[NodeGroup]) -> list[ScaleUpObstacle]:
 
 def group_obstacle(group: NodeGroup, *equal: NodeGroup) -> ScaleUpObstacle:
     """Describe a skipped group by its name, together with the `equal` groups that have the same fault."""
-    names = first_few(short_group_name(each.name) for each in (group, *equal))
-    name = f"each of the node groups {names}" if equal else f"node group {names}"
-    target = f"one of the node groups {names}" if equal else name
+    names = quote_first_few(short_group_name(each.name) for each in (group, *equal))
+    name = ("each of the node groups " if equal else "node group ", *names)
+    target = ("one of the node groups ", *names) if equal else name
     reason = skip_reason(group)
     if reason == AT_MAXIMUM:
-        why = f"{name} is at its maximum size of {group.max_size}"
-        return AT_MAXIMUM._replace(why=why, remedy=f"raise the maximum size of {target}")
+        why = (*name, f" is at its maximum size of {group.max_size}")
+        return AT_MAXIMUM._replace(why=why, remedy=("raise the maximum size of ", *target))
     if reason == UNHEALTHY:
-        return UNHEALTHY._replace(why=f"{name} is unhealthy", remedy=f"repair the nodes of {target}")
+        return UNHEALTHY._replace(why=(*name, " is unhealthy"), remedy=("repair the nodes of ", *target))
     if group.error_code == "timeout":
-        why = f"the last scale-up of {name} timed out before its nodes were ready"
-        cure = f"check that the machines of {target} start, and that their kubelets can join the cluster"
+        why = ("the last scale-up of ", *name, " timed out before its nodes were ready")
+        cure = (
+            "check that the machines of ",
+            *target,
+            " start, and that their kubelets can join the cluster",
+        )
     else:
-        why = f"the last scale-up of {name} failed" + (f" ({group.error_code})" if group.error_code else "")
-        cure = f"check the cloud's quota and capacity for {target}, or add another node group"
+        code = f" ({group.error_code})" if group.error_code else ""
+        why = ("the last scale-up of ", *name, f" failed{code}")
+        cure = ("check the cloud's quota and capacity for ", *target, ", or add another node group")
     return IN_BACKOFF._replace(
         why=why, remedy=cure, pools=(short_group_name(group.name),), provider_error=group.error_message
     )
@@ -358,8 +368,9 @@ def _join_alternatives(obstacles: Sequence[ScaleUpObstacle]) -> ScaleUpObstacle 
     if len(ordered) < 2:
         return next(iter(ordered), None)
     first, *others = ordered
+    of_others = (phrase("other node groups do not help, because ", each.why) for each in others)
     return first._replace(
-        details=(*first.details, *(f"other node groups do not help, because {each.why}" for each in others)),
+        details=(*first.details, *of_others),
         other_remedies=tuple(each.remedy for each in others),
     )
 

@@ -16,7 +16,7 @@ from ganger.domain.kube.node_selectors import (
     selector_text,
     selects_labels,
 )
-from ganger.domain.kube.phrase import Ref
+from ganger.domain.kube.phrase import QuotedText, Ref
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import round_up_to_quota_unit
 from ganger.domain.kube.resources import CPU, MEMORY, parse_amounts, to_quantity
@@ -267,8 +267,8 @@ def _unready_obstacle(name: str, pool: ManifestSection) -> ScaleUpObstacle | Non
         why = f"{node_class} of NodePool {name} {'does not exist' if is_absent else 'is not ready'}"
         cure = f"{'create' if is_absent else 'repair'} {node_class}, or name another in NodePool {name}"
     message = said.text("message")
-    details = (f"NodePool {name} is not ready, with the message {message!r}",) if message else ()
-    return ScaleUpObstacle(why, cure, Distance.NOT_READY, details=details)
+    detail = (f"NodePool {name} is not ready, with the message ", QuotedText(repr(message)))
+    return ScaleUpObstacle(why, cure, Distance.NOT_READY, details=(detail,) if message else ())
 
 
 def _exact_size(shape: PodShape) -> dict[str, int]:

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from ganger.domain.kube.node_selectors import equals_requirement
+from ganger.domain.kube.phrase import Phrase, join_phrases, phrase
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import first_few
@@ -54,7 +55,7 @@ class AutoscalerOutlook(NamedTuple):
     `has_pools` means that NodePools were checked, and not only the signs of an autoscaler found.
     """
 
-    may_come: str = ""
+    may_come: Phrase = ()
     obstacle: ScaleUpObstacle | None = None
     has_pools: bool = False
 
@@ -104,11 +105,11 @@ def predict_autoscaler_help(
         why = f"it has not written its status since {status.silent_since}"
         return AutoscalerOutlook(obstacle=ScaleUpObstacle(why, f"check that {autoscaler} runs, or add nodes"))
     if autoscaler != KARPENTER:
-        return AutoscalerOutlook(f"{autoscaler} may add nodes")
+        return AutoscalerOutlook((f"{autoscaler} may add nodes",))
     if not is_kind_read(state, NODE_POOL):
-        return AutoscalerOutlook("Karpenter may add nodes, and its NodePools were not read")
+        return AutoscalerOutlook(("Karpenter may add nodes, and its NodePools were not read",))
     if (pools := read_node_pools(state)) is None:
-        return AutoscalerOutlook("Karpenter may add nodes, and one of its NodePools is not understood")
+        return AutoscalerOutlook(("Karpenter may add nodes, and one of its NodePools is not understood",))
     if not pools:
         return AutoscalerOutlook(has_pools=True)
     if obstacle := _first_obstacle(pools, lacking):
@@ -125,8 +126,8 @@ def predict_autoscaler_help(
     }
     may_come = f"Karpenter may add nodes to NodePool {first_few(sorted(useful))}"
     if obstacle:
-        return AutoscalerOutlook(f"{may_come} if that has the devices, although {obstacle.why}")
-    return AutoscalerOutlook(may_come, has_pools=True)
+        return AutoscalerOutlook(phrase(f"{may_come} if that has the devices, although ", obstacle.why))
+    return AutoscalerOutlook((may_come,), has_pools=True)
 
 
 def lasting_limit(state: State, shapes: Iterable[PodShape], spare: int) -> ScaleUpObstacle | None:
@@ -187,7 +188,7 @@ def nearest_obstacle(
     first_obstacle, *further = nearest
     return ScaleUpObstacle(
         first_obstacle.why,
-        ", and also ".join(each.remedy for each in nearest),
+        join_phrases((phrase(each.remedy) for each in nearest), ", and also "),
         nearest[-1].distance,
         details=(*first_obstacle.details, *(each.why for each in further)),
     )

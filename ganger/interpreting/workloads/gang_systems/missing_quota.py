@@ -7,6 +7,7 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
+from ganger.domain.kube.phrase import Phrase, QuotedText, join_phrases
 from ganger.domain.kube.readable_amounts import format_amount
 from ganger.domain.kube.resources import parse_amounts
 
@@ -48,10 +49,14 @@ class MissingQuota(NamedTuple):
         return f"it needs {requested} {self.resource}, and its queue allows {most}"
 
     @property
-    def remedy_text(self) -> str:
+    def in_flavor(self) -> Phrase:
+        return " in flavor ", QuotedText(self.flavor)
+
+    @property
+    def remedy(self) -> Phrase:
         """The remedy as an instruction: `raise the quota for nvidia.com/gpu in flavor h100 by 2`."""
-        quota = f"raise the quota for {self.resource} in flavor {self.flavor}"
-        return f"{quota} by {format_amount(self.resource, self.missing)}"
+        amount = format_amount(self.resource, self.missing)
+        return f"raise the quota for {self.resource}", *self.in_flavor, f" by {amount}"
 
 
 def parse_missing_quota(message: str) -> list[MissingQuota]:
@@ -59,16 +64,17 @@ def parse_missing_quota(message: str) -> list[MissingQuota]:
     return list(dict.fromkeys((*_parse_quota_too_small(message), *_parse_quota_in_use(message))))
 
 
-def quota_clauses(lacking: Sequence[MissingQuota]) -> list[str]:
+def quota_clauses(lacking: Sequence[MissingQuota]) -> list[Phrase]:
     """Return a clause for each quota shortage, with its flavor if several flavors are short."""
     several = len({each.flavor for each in lacking}) > 1
-    return [f"{each.text} in flavor {each.flavor}" if several else each.text for each in lacking]
+    return [(each.text, *each.in_flavor) if several else (each.text,) for each in lacking]
 
 
-def quota_remedies(lacking: Sequence[MissingQuota]) -> list[str]:
+def quota_remedies(lacking: Sequence[MissingQuota]) -> list[Phrase]:
     """Return one instruction to raise the quota for each flavor. Any one of them is enough."""
     flavors = dict.fromkeys(each.flavor for each in lacking)
-    return [" and ".join(each.remedy_text for each in lacking if each.flavor == flavor) for flavor in flavors]
+    by_flavor = ([each.remedy for each in lacking if each.flavor == flavor] for flavor in flavors)
+    return [join_phrases(remedies, " and ") for remedies in by_flavor]
 
 
 def _parse_quota_too_small(message: str) -> Iterator[MissingQuota]:

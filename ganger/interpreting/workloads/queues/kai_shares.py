@@ -23,11 +23,11 @@ _OWN_PODS: Final = frozenset(("app", each) for each in ("kai-resource-reservatio
 def _compute_fair_shares(state: State, manifests_at: ManifestsAt) -> KaiShares:
     tree = KAI_QUEUES.read(state, manifests_at)
     if tree.cluster is None or lacks_other_namespaces(state) or not is_kind_read(state, KAI_QUEUE):
-        return KaiShares({}, {}, ("some Nodes, Pods or Queues were not read",))
+        return KaiShares.unknown({}, "some Nodes, Pods or Queues were not read")
     if len({each.pool for each in tree.queues.values()}) > 1:
-        return KaiShares({}, {}, ("the Queues are in several node pools",))
+        return KaiShares.unknown({}, "the Queues are in several node pools")
     if any(each.is_uncounted for each in tree.gangs.values()):
-        return KaiShares({}, {}, ("ganger does not count gpu-memory, or claims that were not read",))
+        return KaiShares.unknown({}, "ganger does not count gpu-memory, or claims that were not read")
     return fair_shares(tree, _shareable_capacity(state, tree))
 
 

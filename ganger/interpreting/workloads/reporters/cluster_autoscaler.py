@@ -6,10 +6,10 @@ Source: its processors, status/eventing_scale_up_processor.go and provreq/pods_f
 import enum
 import re
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
-from ganger.domain.kube.wording import first_few
+from ganger.domain.kube.phrase import Phrase, QuotedText, join_first_few, phrase
 from ganger.interpreting.findings.commands import Command
 from ganger.interpreting.findings.finding import Quoted
 
@@ -32,13 +32,13 @@ class ScaleUpObstacle(NamedTuple):
     `provider_error` can name an account, so it is private.
     """
 
-    why: str
-    remedy: str
+    why: str | Phrase
+    remedy: str | Phrase
     distance: Distance = Distance.OTHER
     pools: tuple[str, ...] = ()
     command: Command | None = None
-    details: tuple[str, ...] = ()
-    other_remedies: tuple[str, ...] = ()
+    details: tuple[str | Phrase, ...] = ()
+    other_remedies: tuple[str | Phrase, ...] = ()
     provider_error: str = ""
     is_certain: bool = True
     """False if nodes may still come, in a way that ganger does not read."""
@@ -55,7 +55,7 @@ class ScaleUpAnswer(NamedTuple):
 
     autoscaler: str
     said: Quoted
-    coming: str = ""
+    coming: Phrase = ()
     obstacles: tuple[ScaleUpObstacle, ...] = ()
     node: str = ""
     claim: str = ""
@@ -147,11 +147,13 @@ def parse_scale_up_event(event: Quoted) -> ScaleUpAnswer | None:
 
 def growth_answer(said: Quoted, growths: Sequence[tuple[str, int, int]]) -> ScaleUpAnswer:
     """Return the answer for growing groups, each with its name, its old size and its new size."""
-    groups = [f"{short_group_name(name)} from {old} to {new} nodes" for name, old, new in growths]
+    groups = [
+        (QuotedText(short_group_name(name)), f" from {old} to {new} nodes") for name, old, new in growths
+    ]
     return ScaleUpAnswer(
         CLUSTER_AUTOSCALER,
         said,
-        f"grows node group {first_few(groups)}" if groups else "adds a node",
+        ("grows node group ", *join_first_few(groups)) if groups else ("adds a node",),
         node_count=max(sum(new - old for _, old, new in growths), 1),
         groups=tuple(name for name, _, _ in growths),
     )
@@ -189,13 +191,17 @@ def taint_keys_in(message: str) -> list[str]:
     return sorted(set(_TAINT.findall(message)))
 
 
-def taint_obstacle(taints: str) -> ScaleUpObstacle:
+def quote_first_few(names: Iterable[str]) -> Phrase:
+    """Join the first few of the names that an autoscaler reports."""
+    return join_first_few((QuotedText(name),) for name in names)
+
+
+def taint_obstacle(taints: str | Phrase) -> ScaleUpObstacle:
     if not taints:
         return UNTOLERATED_TAINT
-    why = f"the Pods do not tolerate the taint {taints} of a new node"
-    return ScaleUpObstacle(
-        why, f"tolerate {taints}, if that node group is meant for this job", Distance.TAINT
-    )
+    why = phrase("the Pods do not tolerate the taint ", taints, " of a new node")
+    cure = phrase("tolerate ", taints, ", if that node group is meant for this job")
+    return ScaleUpObstacle(why, cure, Distance.TAINT)
 
 
 def size_obstacle(resources: str) -> ScaleUpObstacle:

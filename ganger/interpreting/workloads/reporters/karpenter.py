@@ -6,12 +6,13 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.kube.wording import first_few
+from ganger.domain.kube.phrase import QuotedText
 from ganger.interpreting.findings.finding import Quoted
 from ganger.interpreting.workloads.reporters.cluster_autoscaler import (
     Distance,
     ScaleUpAnswer,
     ScaleUpObstacle,
+    quote_first_few,
 )
 
 NODE_CLAIM_EVENT_NAMESPACE: Final = "default"
@@ -53,7 +54,7 @@ def parse_scale_up_event(event: Quoted) -> ScaleUpAnswer | None:
     """
     if event.reason == "Nominated" and (claim := _CLAIM.search(event.message)):
         node = _NODE.search(event.message)
-        coming = f"starts a node for NodeClaim {claim[1]}"
+        coming = ("starts a node for NodeClaim ", QuotedText(claim[1]))
         return ScaleUpAnswer(KARPENTER, event, coming, node=node[1] if node else "", claim=claim[1])
     is_own = event.by.startswith("karpenter") or event.message.startswith("Failed to schedule pod")
     if event.reason != "FailedScheduling" or not is_own:
@@ -63,8 +64,8 @@ def parse_scale_up_event(event: Quoted) -> ScaleUpAnswer | None:
         for words, each in _OBSTACLES.items()
         if re.search(words, event.message)
     ]
-    if taints := first_few(dict.fromkeys(_TAINT.findall(event.message))):
-        why = f"the Pods do not tolerate the taint {taints} of a NodePool"
+    if taints := quote_first_few(dict.fromkeys(_TAINT.findall(event.message))):
+        why = ("the Pods do not tolerate the taint ", *taints, " of a NodePool")
         known.append(
             ScaleUpObstacle(
                 why, "tolerate the taint of the NodePool that is meant for this job", Distance.TAINT
@@ -78,10 +79,9 @@ def _with_pools(obstacle: ScaleUpObstacle, message: str) -> ScaleUpObstacle:
         return obstacle._replace(pools=tuple(_POOL_WITHOUT_TYPE.findall(message)))
     if obstacle.distance is not Distance.LIMIT or not (full := sorted(set(_FULL_POOL.findall(message)))):
         return obstacle
-    why = f"the limits of NodePool {first_few(full)} are reached"
-    return ScaleUpObstacle(
-        why, f"raise spec.limits of NodePool {first_few(full)}", Distance.LIMIT, tuple(full)
-    )
+    pools = quote_first_few(full)
+    why = ("the limits of NodePool ", *pools, " are reached")
+    return ScaleUpObstacle(why, ("raise spec.limits of NodePool ", *pools), Distance.LIMIT, tuple(full))
 
 
 def disruption_protection(event: Quoted) -> str:
@@ -100,7 +100,7 @@ def is_failed_launch(kind: str, reason: str) -> bool:
 
 def failed_launch_answer(answer: ScaleUpAnswer, said: Quoted) -> ScaleUpAnswer:
     """Report that the cloud had no capacity for a NodeClaim. Karpenter then retries with a new one."""
-    why = f"the cloud had no capacity or quota for NodeClaim {answer.claim}"
+    why = ("the cloud had no capacity or quota for NodeClaim ", QuotedText(answer.claim))
     remedy = "allow more instance types, zones or capacity types in the NodePool, or check the cloud's quota"
     obstacle = ScaleUpObstacle(why, remedy, provider_error=said.message)
     only_code = replace(said, message=said.reason)  # tenants see the quote

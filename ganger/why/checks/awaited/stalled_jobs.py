@@ -295,14 +295,14 @@ def _lasting_startup_fault(case: Case) -> Finding | None:
 
 def describe_unstartable_job(case: Case, cause: Finding) -> StalledJob:
     ref = case.ref
-    why = Audience.for_tenant(ref.namespace).render(cause.summary)
+    why = Audience.for_tenant(ref.namespace).narrow(cause.summary)
     inquiry = _ask_why_remedy(ref, "cannot start")
     is_deadlock = cause.has(Trait.DEADLOCK) and ref.kind != "StatefulSet"  # it may be a service
     may_work = ref.kind == "CronJob" or (_has_running_pods(case) and not is_deadlock)
     deletion = None if may_work else _delete_job_remedy(case, does_no_work=is_deadlock)
     if limit := describe_job_time_limit(case):
-        why += f" (it stays until {limit})"
-    return StalledJob(ref, (ref, " cannot start", Private(ref, f": {why}", "")), deletion, inquiry)
+        why += (f" (it stays until {limit})",)
+    return StalledJob(ref, (ref, " cannot start", Private(ref, (": ", *why), "")), deletion, inquiry)
 
 
 def _ask_why_remedy(ref: Ref, trouble: str) -> Remedy:

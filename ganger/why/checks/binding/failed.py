@@ -5,6 +5,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from ganger.domain.kube.phrase import Phrase, QuotedText, phrase
 from ganger.domain.objects import Pod
 from ganger.domain.state.conditions import was_binding_refused
 from ganger.interpreting.findings.codes import Code
@@ -60,17 +61,22 @@ class FailedBindingCheck(Check):
             or (failure := parse_bind_failure(last.message, is_known=was_binding_refused(pod))) is None
         ):
             return None
+        why: str | Phrase
         why, remedy = _TEXTS_BY_PLUGIN.get(
             failure.plugin, ("the scheduler chose a node, but the binding failed", "")
         )
         if failure.webhook:
             why, remedy = (
-                f"webhook {failure.webhook} did not allow the binding to a node",
+                ("webhook ", QuotedText(failure.webhook), " did not allow the binding to a node"),
                 "check that webhook and its rules",
             )
         elif failure.policy:
             why, remedy = (
-                f"ValidatingAdmissionPolicy {failure.policy} did not allow the binding to a node",
+                (
+                    "ValidatingAdmissionPolicy ",
+                    QuotedText(failure.policy),
+                    " did not allow the binding to a node",
+                ),
                 "check that policy and its rules",
             )
         elif failure.is_denied:
@@ -83,7 +89,7 @@ class FailedBindingCheck(Check):
         )
         return PodFault(
             self.codes[0],
-            (why,),
+            phrase(why),
             (),
             untested_remedy(Fix.FIX_BINDING, remedy)
             if remedy

@@ -64,7 +64,7 @@ def _current_scale_up(case: Case, groups: NodeGroups, answer: ScaleUpAnswer) -> 
     if any(each.is_scaling_up for each in named):
         return answer
     if failed := next((each for each in named if each.is_in_backoff), None):
-        failure = answer._replace(coming="", obstacles=(group_obstacle(failed),))
+        failure = answer._replace(coming=(), obstacles=(group_obstacle(failed),))
         return _later_growth(groups, answer) or failure
     new_nodes = _suitable_nodes_since(case, groups, answer.said.last)
     has_arrived = sum(is_node_ready(case, each) for each in new_nodes) >= answer.node_count

@@ -24,7 +24,7 @@ class Obstacle(NamedTuple):
     @property
     def reason(self) -> Private:
         """The cause as the end of a clause about the object: `: Secret hub-token does not exist`."""
-        return self._private(": ", self._render(self.cause.summary))
+        return self.privately(": ", self.cause.summary)
 
     def remedy(self, kind: RemedyKind) -> Remedy:
         """Return the first cure of the cause, if it has one, and the command for the whole answer."""
@@ -34,14 +34,12 @@ class Obstacle(NamedTuple):
         cure = self.cause.remedies[0]
         if not cure.edits:  # the command of an edit is shown only with the result of its test
             commands = (*cure.commands, *commands)
-        phrase = ("get ", self.ref, " to run", self._private(": ", self._render(cure.phrase)))
+        phrase = ("get ", self.ref, " to run", self.privately(": ", cure.phrase))
         return Remedy(kind=kind, phrase=phrase, commands=commands)
 
-    def _render(self, phrase: Phrase) -> str:
-        return Audience.for_tenant(self.ref.namespace).render(phrase)
-
-    def _private(self, gap: str, text: str) -> Private:
-        return Private(self.ref, gap + text, "")
+    def privately(self, gap: str, phrase: Phrase) -> Private:
+        """Return `gap` and a phrase about the object, for the readers who may see that object."""
+        return Private(self.ref, (gap, *Audience.for_tenant(self.ref.namespace).narrow(phrase)), "")
 
 
 def diagnose_obstacle(case: Case, ref: Ref) -> Obstacle | None:

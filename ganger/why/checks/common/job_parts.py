@@ -5,7 +5,7 @@ from functools import reduce
 from operator import getitem
 from typing import Any, Final
 
-from ganger.domain.kube.phrase import Phrase, Ref
+from ganger.domain.kube.phrase import Phrase, QuotedText, Ref
 from ganger.domain.objects import Pod
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
 from ganger.interpreting.findings.commands import kubectl_on_object, kubectl_set_field
@@ -72,12 +72,12 @@ def current_complaint_of_controller(case: Case) -> tuple[Phrase, Quoted] | None:
         return (*describe_warning(said, part.ref), age), said
     for part in job.parts:
         for said in part.reported_faults:
-            return (part.ref, f" reports {said.reason} in a condition"), said
+            return (part.ref, " reports ", QuotedText(said.reason), " in a condition"), said
     return None
 
 
 def describe_warning(said: Quoted, about: Ref) -> Phrase:
-    return f"{said.by} reported the warning {said.reason} for ", about
+    return f"{said.by} reported the warning ", QuotedText(said.reason), " for ", about
 
 
 def pods_reported_unready(case: Case) -> list[Pod]:

@@ -7,7 +7,7 @@ may run outside the cluster, or in a namespace that was not read.
 import re
 from typing import Final, NamedTuple
 
-from ganger.domain.kube.phrase import Audience, Phrase, Private, Ref
+from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.interpreting.findings.commands import kubectl_on_object
 from ganger.interpreting.findings.finding import Fix, Remedy, Stage
 from ganger.interpreting.workloads.jobs.operators import OperatorSignature
@@ -102,6 +102,5 @@ def outage_of_installation(case: Case, installation: Installation) -> Outage | N
 
 def outage_from(obstacle: Obstacle, state: str) -> Outage:
     remedy = obstacle.remedy(Fix.CHECK_CONTROLLER)
-    cause = Audience.for_tenant(obstacle.ref.namespace).render(obstacle.cause.summary)
-    because = (Private(obstacle.ref, f" because {cause}", ""),)
+    because = (obstacle.privately(" because ", obstacle.cause.summary),)
     return Outage(obstacle.ref, (state,), remedy, may_pass=obstacle.cause.is_contention, because=because)

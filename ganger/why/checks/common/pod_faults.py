@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
+from ganger.domain.kube.phrase import Phrase, Ref, join_first_few, phrase
 from ganger.domain.kube.wording import by_count, first_few, its_pods_clause
 from ganger.domain.objects import POD_GROUP, Pod
 from ganger.interpreting.findings.commands import Command
@@ -138,9 +138,9 @@ def total_pod_count(job: JobView) -> int:
     return job.wanted or len(job.pods)
 
 
-def untested_remedy(kind: RemedyKind, text: str, *commands: Command) -> tuple[Remedy, ...]:
+def untested_remedy(kind: RemedyKind, text: str | Phrase, *commands: Command) -> tuple[Remedy, ...]:
     """Return a tuple with one remedy that cannot be tested on a copy of the cluster."""
-    return (Remedy(kind=kind, phrase=(text,), commands=commands),)
+    return (Remedy(kind=kind, phrase=phrase(text), commands=commands),)
 
 
 def needed_pod_count(job: JobView) -> int | None:

@@ -153,7 +153,7 @@ def _with_stalled_node_obstacle(case: Case, pod: Pod, answer: ScaleUpAnswer) -> 
     obstacle = ScaleUpObstacle(
         f"it is waiting for {node}, which joined {format_duration(age)} ago and {why}", remedy
     )
-    return answer._replace(coming="", obstacles=(obstacle,))
+    return answer._replace(coming=(), obstacles=(obstacle,))
 
 
 def _is_node_initialized(case: Case, node: str) -> bool:

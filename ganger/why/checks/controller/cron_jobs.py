@@ -5,7 +5,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.kube.phrase import Phrase, Ref
+from ganger.domain.kube.phrase import Phrase, QuotedText, Ref
 from ganger.domain.kube.times import rfc3339
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.commands import kubectl, kubectl_on_object, kubectl_set_field
@@ -162,7 +162,7 @@ def _controller_warning_finding(case: Case, top: JobPart, missed: str, said: Quo
     )
     remedy = heed_message_or_read_log(case, Stage.CONTROLLER, said, heed)
     found = _missed_runs_finding(
-        (f"{said.by} reported {said.reason}, and cannot create a Job",), missed, remedy
+        (f"{said.by} reported ", QuotedText(said.reason), ", and cannot create a Job"), missed, remedy
     )
     return replace(found, said=said, results_from=(Stage.CREATION,))
 

@@ -6,7 +6,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.domain.events import ObjectGone
-from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
+from ganger.domain.kube.phrase import Phrase, QuotedText, Ref, join_first_few
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import by_count
 from ganger.domain.objects import Pod
@@ -204,8 +204,10 @@ def _describe_reported_cause(case: Case, quote: Quoted) -> Phrase:
     for words, cause in _CAUSES_BY_MESSAGE.items():
         if words in quote.message:
             return (cause,)
-    reason = f" with the reason {quote.reason}" if quote.reason not in ("", "Failed", "FAILED") else ""
-    return (f"{quote.by or 'its controller'} marked it as failed{reason}",)
+    marked = f"{quote.by or 'its controller'} marked it as failed"
+    if quote.reason in ("", "Failed", "FAILED"):
+        return (marked,)
+    return f"{marked} with the reason ", QuotedText(quote.reason)
 
 
 def _with_fatal_stop(case: Case, part: JobPart, finding: Finding, stop: Stop) -> Finding:
@@ -280,7 +282,7 @@ def _with_warning_of_deleted_pod(case: Case, finding: Finding, quote: Quoted) ->
         return finding
     pod, warning = gone
     quotes_warning = quote.reason == _BACKOFF_LIMIT_EXCEEDED or not quote.message
-    clause = (pod, f" was deleted, and its last warning was {warning.reason}")
+    clause = (pod, " was deleted, and its last warning was ", QuotedText(warning.reason))
     return replace(finding, clauses=(*finding.clauses, clause), said=warning if quotes_warning else quote)
 
 
@@ -350,7 +352,7 @@ def _deadline_exceeded_finding(case: Case, part: JobPart, facts: JobFacts, quote
     remedy: Phrase = (*again, " with a larger activeDeadlineSeconds")
     if quote and not case.job.pods and (gone := _last_warning_of_deleted_pod(case)):
         pod, quote = gone
-        detail = (pod, f" was deleted, and its last warning was {quote.reason}")
+        detail = (pod, " was deleted, and its last warning was ", QuotedText(quote.reason))
         remedy = ("fix the cause of that warning, and ", *again)
     return Finding(
         code=Code.CONTROLLER_DEADLINE_EXCEEDED,

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator
 from typing import Any, Final
 
-from ganger.domain.kube.phrase import Phrase, Ref, join_first_few
+from ganger.domain.kube.phrase import Phrase, QuotedText, Ref, join_first_few
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.commands import kubectl_on_object
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Quoted, Remedy, Stage
@@ -87,7 +87,7 @@ def _follower_objection(case: Case, refusal: CreationRefusal) -> Objection:
     It needs exactly one Pod named `JOB-0-…` that is not being deleted, and counts failed Pods.
     Source: JobSet's pod webhook, leaderPodForFollower.
     """
-    denies = (f"the webhook {refusal.name} still denies its other Pods, although the first Pod has a node",)
+    denies = (*_name_webhook(refusal), " still denies its other Pods, although the first Pod has a node")
     leaders = {name for pod in case.job.bound if (name := _without_suffix(pod.name)).endswith("-0")}
     failed = (pod for pod in case.job.pods if pod.phase == "Failed" and pod.deletion is None)
     old = [Ref.parse(pod.subject) for pod in failed if _without_suffix(pod.name) in leaders]
@@ -102,6 +102,11 @@ def _follower_objection(case: Case, refusal: CreationRefusal) -> Objection:
     )
     counts = ("the webhook requires exactly one first Pod, and also counts the failed ", *names)
     return Objection(denies, (delete,), details=(counts,), states_effect=True)
+
+
+def _name_webhook(refusal: CreationRefusal) -> Phrase:
+    """Return `the webhook NAME`. That name often contains the namespace of the webhook's server."""
+    return "the webhook ", QuotedText(refusal.name)
 
 
 def _without_suffix(name: str) -> str:
@@ -143,10 +148,10 @@ def _webhook_objection(
 ) -> Objection:
     where: tuple[Phrase, ...] = (("the webhook belongs to ", configuration),) if configuration else ()
     if refusal.code == Code.CREATION_WEBHOOK_DENIED:
-        denies = (f"the webhook {refusal.name} denies {describe_rejected_pods(case)}",)
+        denies = (*_name_webhook(refusal), f" denies {describe_rejected_pods(case)}")
         remedy = resubmit_remedy(case, "in a form that the webhook allows")
         return Objection(denies, (remedy,), details=where, states_effect=True)
-    repair: Phrase = (f"repair the server of the webhook {refusal.name}",)
+    repair: Phrase = ("repair the server of ", *_name_webhook(refusal))
     if service := (webhook.get("clientConfig") or {}).get("service"):
         repair = (
             "repair the server behind ",
@@ -157,7 +162,7 @@ def _webhook_objection(
         phrase = ("delete ", configuration, ", if it is left over")
         # No command: its server may only be down, and other namespaces rely on it.
         remedies.append(Remedy(kind=Fix.DELETE_POLICY, phrase=phrase))
-    cause = (f"the API server could not call the webhook {refusal.name}",)
+    cause = ("the API server could not call ", *_name_webhook(refusal))
     return Objection(cause, tuple(remedies), details=where)
 
 
@@ -192,5 +197,9 @@ class UnknownRefusalCheck(CreationCheck):
 
 def _describe_unknown_failure(said: Quoted) -> Phrase:
     if invalid := _INVALID_OBJECT.search(said.message):
-        return (f"the API server rejects its {invalid['kind']} because {invalid['field']} is invalid",)
-    return (f"{said.by} reported an error that ganger does not recognize ({said.reason})",)
+        return (
+            f"the API server rejects its {invalid['kind']} because ",
+            QuotedText(invalid["field"]),
+            " is invalid",
+        )
+    return (f"{said.by} reported an error that ganger does not recognize (", QuotedText(said.reason), ")")

@@ -173,14 +173,14 @@ def _over_quota_finding(case: Case, unit: SchedulingUnit, system: GangSystemAdap
     )
     if not (lacking := parse_missing_quota(_last_refusal_message(unit))):
         return replace(found, is_unmodelled=True)
-    summary, *clauses = ((each,) for each in quota_clauses(lacking))
+    summary, *clauses = quota_clauses(lacking)
     return replace(
         found,
         never=all(each.quota is not None for each in lacking),
         is_unmodelled=any(each.quota is None for each in lacking),
         summary=summary,
         clauses=tuple(clauses),
-        remedies=tuple(Remedy(kind=Fix.RAISE_QUOTA, phrase=(each,)) for each in quota_remedies(lacking)),
+        remedies=tuple(Remedy(kind=Fix.RAISE_QUOTA, phrase=each) for each in quota_remedies(lacking)),
     )
 
 

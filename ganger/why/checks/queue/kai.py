@@ -232,7 +232,7 @@ class ReclaimAnalysis:
         elif later := self.victims_at_time(LATEST):
             yield self._delayed_reclaim_finding(later)
         elif self.shares.doubts:
-            yield _unknown_reclaim_finding((self.shares.doubts[0],))
+            yield _unknown_reclaim_finding(self.shares.doubts[0])
         elif others := [each for each in self._victim_candidates if each.gang.queue != self.gang.queue]:
             yield from self._fair_share_findings(others)
 

@@ -7,7 +7,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.advising.unread_kinds import unread_kinds_hint
-from ganger.domain.kube.phrase import Phrase, Private, Ref
+from ganger.domain.kube.phrase import Phrase, Private, QuotedText, Ref, phrase
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.wording import by_count, count_noun, first_few
 from ganger.domain.objects import Pod
@@ -88,7 +88,7 @@ class AutoscalerReportCheck(Check):
             found = replace(found, summary=summary, members=(member,))
         if answer.autoscaler == KARPENTER and _are_suitable_nodes_outside_pools(case, pod):
             found = replace(found, allows_manual_nodes=True)
-        more = [(_describe_coming_nodes(coming),)] if coming else []
+        more = [_describe_coming_nodes(coming)] if coming else []
         if answer.autoscaler == KARPENTER and not case.has_read_kind(NODE_POOL):
             more.append((f"the NodePools were not read ({unread_kinds_hint(case.state, [NODE_POOL.kind])})",))
         is_of_group_state = obstacle is not None and obstacle.distance <= Distance.NOT_READY
@@ -138,7 +138,7 @@ def no_scale_up_finding(
     obstacle = obstacle or unknown_reason_obstacle(who)
     is_unknown = obstacle == unknown_reason_obstacle(who)
     clauses: list[Phrase] = [(_private_error(case, who, obstacle),)] if obstacle.provider_error else []
-    clauses += [(each,) for each in obstacle.details]
+    clauses += map(phrase, obstacle.details)
     if 0 < count < len(case.job.pending) + len(case.job.bound):
         clauses.append((f"{describe_pod_count(case, count)} {by_count(count, 'needs', 'need')} a new node",))
     commands = (obstacle.command,) if obstacle.command else ()
@@ -146,12 +146,12 @@ def no_scale_up_finding(
         code=Code.SCHEDULING_NO_SCALE_UP,
         refusal=Refusal.BY_NODES,
         status=Effect.BLOCKS,
-        summary=(f"{who} {'does not add a node' if said else 'cannot help'} because {obstacle.why}",),
+        summary=phrase(f"{who} {'does not add a node' if said else 'cannot help'} because ", obstacle.why),
         clauses=tuple(clauses),
         said=said,
         remedies=(
-            Remedy(kind=Fix.SCALE_UP, phrase=(obstacle.remedy,), commands=commands),
-            *(Remedy(kind=Fix.SCALE_UP, phrase=(each,)) for each in obstacle.other_remedies),
+            Remedy(kind=Fix.SCALE_UP, phrase=phrase(obstacle.remedy), commands=commands),
+            *(Remedy(kind=Fix.SCALE_UP, phrase=phrase(each)) for each in obstacle.other_remedies),
         ),
         allows_manual_nodes=obstacle.allows_manual_nodes,
     )
@@ -168,7 +168,7 @@ def no_scale_up_finding(
         )
     if obstacle.is_certain:
         return found
-    return replace(found, summary=(f"it needs new nodes, but {obstacle.why}",), is_unmodelled=True)
+    return replace(found, summary=phrase("it needs new nodes, but ", obstacle.why), is_unmodelled=True)
 
 
 def _private_error(case: Case, who: str, obstacle: ScaleUpObstacle) -> Private:
@@ -176,10 +176,10 @@ def _private_error(case: Case, who: str, obstacle: ScaleUpObstacle) -> Private:
     error = obstacle.provider_error
     if who == KARPENTER:
         namespace = Ref.parse(f"Namespace/{NODE_CLAIM_EVENT_NAMESPACE}")
-        return Private(namespace, f"its Event says {error!r}", f"an Event {_HAS_ERROR}")
+        return Private(namespace, ("its Event says ", QuotedText(repr(error))), f"an Event {_HAS_ERROR}")
     where = f"the status of node group {first_few(obstacle.pools)}"
     status = Ref.parse(f"ConfigMap/{status_key(case.state)}")
-    return Private(status, f"{where} says {error!r}", f"{where} {_HAS_ERROR}")
+    return Private(status, f"{where} says {error!r}", f"the autoscaler's status {_HAS_ERROR}")
 
 
 def _nodes_coming_finding(case: Case, coming: Sequence[ScaleUpAnswer]) -> Finding:
@@ -191,7 +191,7 @@ def _nodes_coming_finding(case: Case, coming: Sequence[ScaleUpAnswer]) -> Findin
         code=Code.SCHEDULING_NODE_COMING,
         status=Effect.WAITS,
         summary=(f"{pods} must wait for {new_nodes}",),
-        clauses=((_describe_coming_nodes(coming),),),
+        clauses=(_describe_coming_nodes(coming),),
         said=first.said if first.said.message else None,
         remedies=untested_remedy(
             Fix.WAIT, f"wait until the new {by_count(nodes, 'node is', 'nodes are')} ready"
@@ -204,11 +204,11 @@ def _nodes_coming_finding(case: Case, coming: Sequence[ScaleUpAnswer]) -> Findin
     return replace(found, status=Effect.BLOCKS, is_unmodelled=True, summary=late, remedies=(log,))
 
 
-def _describe_coming_nodes(coming: Sequence[ScaleUpAnswer]) -> str:
+def _describe_coming_nodes(coming: Sequence[ScaleUpAnswer]) -> Phrase:
     first, claims = coming[0], {each.claim for each in coming}
-    return f"{first.autoscaler} " + (
-        f"is starting {count_noun(len(claims), 'node')}" if len(claims) > 1 else first.coming
-    )
+    if len(claims) > 1:
+        return (f"{first.autoscaler} is starting {count_noun(len(claims), 'node')}",)
+    return f"{first.autoscaler} ", *first.coming
 
 
 def autoscaler_component(who: str) -> ClusterComponent:

@@ -6,6 +6,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from ganger.advising.scheduler_verdicts import find_scheduler_refusal
+from ganger.domain.kube.phrase import phrase
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
 from ganger.domain.objects import Pod
@@ -160,7 +161,7 @@ def _with_zone_cures(case: Case, lack: Finding) -> Finding:
     need = _hidden_need(case, case.job.pending)
     if need is None or SINGLE_ZONE_REMEDY not in need.other_remedies:
         return lack
-    cure = f"if you have an autoscaler, {need.remedy}, or {SINGLE_ZONE_REMEDY}"
+    cure = phrase("if you have an autoscaler, ", need.remedy, f", or {SINGLE_ZONE_REMEDY}")
     return replace(lack, remedies=(*lack.remedies, *untested_remedy(Fix.SCALE_UP, cure)))
 
 
@@ -215,7 +216,7 @@ def _prediction(
         ]
     )
     outlooks = (predict_autoscaler_help(case.state, who, each) for each in wishes)
-    outlook = max(outlooks, key=lambda each: each.may_come, default=None)
+    outlook = max(outlooks, key=lambda each: each.may_come[:1], default=None)
     if outlook is None or (all(map(_is_due_to_taints, lacks)) and not outlook.has_pools):
         return coming  # without its pools, new nodes are taken to be like the old ones
     obstacle = outlook.obstacle or (_hidden_need(case, pods) if outlook.may_come else None)
@@ -225,8 +226,10 @@ def _prediction(
             coming,
             status=Effect.BLOCKS,
             is_unmodelled=True,
-            summary=(f"{who} is adding nodes, but {obstacle.why}",),
-            remedies=tuple(Remedy(kind=Fix.SCALE_UP, phrase=(each,), is_exact_repair=True) for each in cures),
+            summary=phrase(f"{who} is adding nodes, but ", obstacle.why),
+            remedies=tuple(
+                Remedy(kind=Fix.SCALE_UP, phrase=phrase(each), is_exact_repair=True) for each in cures
+            ),
         )
     if coming is not None:
         return coming
@@ -241,7 +244,7 @@ def _prediction(
             no_scale_up_finding(case, lacking.total() or len(pods), who, obstacle, None), status=status
         )
         if obstacle.distance is Distance.LIMIT:  # some of its Pods may get a node
-            found = replace(found, summary=(f"{who} cannot add enough nodes because {obstacle.why}",))
+            found = replace(found, summary=phrase(f"{who} cannot add enough nodes because ", obstacle.why))
         return (
             found
             if is_meant or Code.SCHEDULING_RESOURCE_ABSENT in codes or not case.state.node_records
@@ -254,7 +257,7 @@ def _prediction(
     return Finding(
         code=Code.SCHEDULING_NODE_COMING,
         status=Effect.UNKNOWN,
-        summary=(f"it needs new nodes, and {outlook.may_come}",),
+        summary=("it needs new nodes, and ", *outlook.may_come),
         clauses=((f"ganger found no answer of {who} to its Pods",),) * is_unanswered,
         remedies=(ask,) * is_unanswered,
         not_judged=() if outlook.has_pools else (who,),
@@ -278,9 +281,9 @@ def _with_halt(case: Case, obstacle: ScaleUpObstacle | None) -> ScaleUpObstacle 
     if obstacle is None:
         return HALTED
     return obstacle._replace(
-        why=f"{HALTED.why}, and also {obstacle.why}",
-        remedy=f"{HALTED.remedy}; and {obstacle.remedy}",
-        other_remedies=tuple(f"{HALTED.remedy}; and {each}" for each in obstacle.other_remedies),
+        why=phrase(HALTED.why, ", and also ", obstacle.why),
+        remedy=phrase(HALTED.remedy, "; and ", obstacle.remedy),
+        other_remedies=tuple(phrase(HALTED.remedy, "; and ", each) for each in obstacle.other_remedies),
         distance=HALTED.distance,
     )
 

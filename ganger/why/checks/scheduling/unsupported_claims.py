@@ -7,6 +7,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.domain.devices.device_objects import DeviceUsage
+from ganger.domain.kube.phrase import QuotedText
 from ganger.domain.nodes.eligibility import fits_if_empty
 from ganger.domain.nodes.plugins.claims.claim_cycle import Claimant, PodRefused
 from ganger.domain.nodes.plugins.claims.dynamic_resources import (
@@ -47,7 +48,7 @@ class UnsupportedClaimsCheck(Check):
                 code=Code.SCHEDULING_WOULD_NOT_BIND,
                 status=Effect.BLOCKS,
                 summary=("ganger schedule cannot serve its claims",),
-                clauses=((reason,),),
+                clauses=((reason if reason in _CURES else QuotedText(reason),),),
                 said=case.unit.reported.refusal_quote,
                 remedies=untested_remedy(Fix.CORRECT_VALUE, _CURES[reason]) if reason in _CURES else (),
                 resource=next(extended, None),

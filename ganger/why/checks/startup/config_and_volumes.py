@@ -1,6 +1,6 @@
 """The kubelet lacks a ConfigMap, a Secret or a volume of a Pod."""
 
-from ganger.domain.kube.phrase import Phrase, Ref
+from ganger.domain.kube.phrase import Phrase, QuotedText, Ref
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.commands import kubectl_on_object
 from ganger.interpreting.findings.finding import Fix, Remedy
@@ -76,26 +76,31 @@ class VolumeNotMountedCheck(StartupCheck):
         ):
             return None
         name = kubelet.parse_volume_name(event.message)
-        volume = f"volume {name}" if name else "a volume"
-        remedy = "check the volume, its server, and its driver on the node"
+        volume: Phrase = ("volume ", QuotedText(name)) if name else ("a volume",)
+        why: Phrase
+        remedy: str | Phrase = "check the volume, its server, and its driver on the node"
         code = self.codes[0]
         if kubelet.is_wrong_host_path(event.message):
-            why = f"the hostPath of {volume} is missing on the node, or has the wrong type"
-            remedy = f"correct hostPath.path or hostPath.type of {volume}, or create the path on the node"
+            why = ("the hostPath of ", *volume, " is missing on the node, or has the wrong type")
+            remedy = (
+                "correct hostPath.path or hostPath.type of ",
+                *volume,
+                ", or create the path on the node",
+            )
         elif event.reason != kubelet.ATTACH_FAILED:
-            why = f"the kubelet cannot mount {volume}"
+            why = ("the kubelet cannot mount ", *volume)
         elif kubelet.is_multi_attach_error(event.message):
             code, why = (
                 self.codes[1],
-                f"{volume} is attached to another node, and only one node can attach it",
+                (*volume, " is attached to another node, and only one node can attach it"),
             )
             remedy = "stop the Pod that uses the volume, or use a ReadWriteMany volume"
             if _is_held_by_own_pod(case, event.message):
                 remedy = "wait until the job's earlier Pod is gone, and check its node if it stays"
         else:
-            code, why = self.codes[1], f"the storage driver cannot attach {volume}"
+            code, why = self.codes[1], ("the storage driver cannot attach ", *volume)
         remedies = untested_remedy(Fix.FIX_VOLUME, remedy, kubectl_on_object("describe", stuck.ref))
-        return PodFault(code, (why,), remedies=remedies, said=event, names_nodes=True)
+        return PodFault(code, why, remedies=remedies, said=event, names_nodes=True)
 
 
 def _is_held_by_own_pod(case: Case, message: str) -> bool:

@@ -5,7 +5,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.kube.phrase import Phrase, Ref
+from ganger.domain.kube.phrase import Phrase, Ref, name_of_queue
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key, round_up_to_quota_unit
 from ganger.domain.kube.resources import to_quantity
 from ganger.domain.kube.wording import first_few
@@ -236,6 +236,7 @@ def _no_preemption_clause(
 ) -> Phrase:
     """Describe why the job may not preempt the `protected` Workloads; empty if no policy would let it."""
     priority, workloads = queued.workload.priority, queued.objects.workloads
+    theirs = name_of_queue("ClusterQueue", protected.cluster_queue)
     match protected.rule:
         case "withinClusterQueue" if any(workloads[key].priority < priority for key in protected.workloads):
             return ("it may not preempt jobs of lower priority, because withinClusterQueue is Never",)
@@ -264,11 +265,9 @@ def _no_preemption_clause(
                 f"borrowWithinCohort is {queue.borrow_within_cohort}, so it may not preempt while borrowing",
             )
         case "stopped":
-            return (f"ClusterQueue {protected.cluster_queue} is not active, so its jobs cannot be preempted",)
+            return ("ClusterQueue ", theirs, " is not active, so its jobs cannot be preempted")
         case "fairShare":
-            return (
-                f"fair sharing protects the jobs of ClusterQueue {protected.cluster_queue} from preemption",
-            )
+            return ("fair sharing protects the jobs of ClusterQueue ", theirs, " from preemption")
         case "notEnough":
             return ("the jobs that it may preempt would not free enough quota",)
         case _:

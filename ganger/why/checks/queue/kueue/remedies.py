@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from ganger.domain.kube.phrase import ForExisting, Phrase, Ref
+from ganger.domain.kube.phrase import ForExisting, Phrase, Ref, name_of_queue
 from ganger.domain.kube.readable_amounts import format_amount, round_up_to_quota_unit
 from ganger.domain.kube.resources import to_quantity
 from ganger.interpreting.findings.commands import kubectl_patch, kubectl_replace_fields, kubectl_set_field
@@ -62,7 +62,7 @@ def queue_policy_remedy(queue: str, field: str, value: str | int) -> Remedy:
     """Return a remedy that sets a field of a ClusterQueue, such as `preemption.withinClusterQueue`."""
     path = ("spec", *field.split("."))
     name = ".".join(path[-2:]) if path[-1] == "policy" else path[-1]
-    phrase = (f"set {name} of ClusterQueue {queue} to {value}",)
+    phrase = (f"set {name} of ClusterQueue ", name_of_queue("ClusterQueue", queue), f" to {value}")
     return set_fields_remedy(Fix.CHANGE_QUEUE_POLICY, phrase, CLUSTER_QUEUE, queue, (path, value))
 
 
@@ -108,7 +108,7 @@ def raise_quota_remedy(
         step = f"from {format_amount(resource, old)} to {format_amount(resource, new)} {resource}"
         steps.setdefault(pair.flavor, []).append(step)
     amounts = ", ".join(f"in flavor {flavor} {' and '.join(each)}" for flavor, each in steps.items())
-    phrase = (f"raise {field} of {node.kind} {node.name} {amounts}",)
+    phrase = (f"raise {field} of {node.kind} ", name_of_queue(node.kind, node.name), f" {amounts}")
     remedy = set_fields_remedy(Fix.RAISE_QUOTA, phrase, _kind_of_quota_node(node), node.name, *fields)
     if len(fields) == 1:
         return remedy

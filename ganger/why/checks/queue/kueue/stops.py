@@ -6,7 +6,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.domain.kube.node_selectors import selector_text, selects_labels
-from ganger.domain.kube.phrase import Phrase, Ref
+from ganger.domain.kube.phrase import Phrase, Private, QuotedText, Ref, join_phrases
 from ganger.domain.kube.pod_affinity import NAME_LABEL
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import by_count, count_noun, first_few, plural
@@ -194,12 +194,12 @@ def _unselected_namespace_finding(queued: QueuedWorkload) -> Finding:
         )
     labels = {**queued.objects.namespaces.get(namespace, {}), NAME_LABEL: namespace}
     unmet = tuple(each for each in queue.namespace_selector if not selects_labels((each,), labels))
-    has = ", ".join(
-        f"{key}={labels[key]}" if key in labels else f"no label {key}"
+    has = join_phrases(
+        (f"{key}={labels[key]}",) if key in labels else ("no label ", QuotedText(key))
         for key in dict.fromkeys(each.key for each in unmet)
     )
     summary = f"the namespaceSelector of ClusterQueue {queue.name} does not select Namespace {namespace}"
-    clauses = [(f"the selector requires {selector_text(unmet)}, and the Namespace has {has}",)]
+    clauses = [("the selector requires ", QuotedText(selector_text(unmet)), ", and the Namespace has ", *has)]
     if any(each.key in labels for each in unmet):  # other queues and policies may select the present value
         phrase = f"change the namespaceSelector of ClusterQueue {queue.name} to include Namespace {namespace}"
         edit = kubectl_on_object("edit", Ref("ClusterQueue", "", queue.name))
@@ -220,7 +220,7 @@ def _label_namespace_remedy(namespace: str, labels: dict[str, str]) -> Remedy:
     words = [f"{key}={value}" for key, value in labels.items()]
     return Remedy(
         kind=Fix.SELECT_NAMESPACE,
-        phrase=(f"label Namespace {namespace} with {', '.join(words)}",),
+        phrase=(f"label Namespace {namespace} with ", QuotedText(", ".join(words))),
         edits=(ChangeObject("Namespace", namespace, add_labels),),
         commands=(kubectl_mark("label", [Ref("Namespace", "", namespace)], *words),),
     )
@@ -253,14 +253,15 @@ def _missing_object_finding(queued: QueuedWorkload, ref: Ref) -> Finding:
 
 def _cannot_tell_finding(queued: QueuedWorkload, stop: QueueStop) -> Finding:
     ref = Ref.parse(f"{stop.kind}/{stop.name}")
-    why = {
-        "unread": " was not read",
-        "cycle": f" is in a cycle of cohorts ({stop.value})",
-        "unknownPolicy": f" has {stop.field} {stop.value}, which ganger does not know",
-        "notModelled": f" has {stop.field} {stop.value}, which ganger does not model",
-        "cutOff": " shares its quota with more jobs than ganger simulates",
+    setting = Private(ref, f"{stop.field} {stop.value}", "a setting")
+    why: dict[str, Phrase] = {
+        "unread": (" was not read",),
+        "cycle": (f" is in a cycle of cohorts ({stop.value})",),
+        "unknownPolicy": (" has ", setting, ", which ganger does not know"),
+        "notModelled": (" has ", setting, ", which ganger does not model"),
+        "cutOff": (" shares its quota with more jobs than ganger simulates",),
     }
-    reason = (ref, why[stop.cause]) if stop.name else (f"{plural(stop.kind)} were not read",)
+    reason = (ref, *why[stop.cause]) if stop.name else (f"{plural(stop.kind)} were not read",)
     return Finding(
         code=Code.QUEUE_NOT_JUDGED,
         status=Effect.UNKNOWN,

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from ganger.domain.kube.phrase import Phrase, join_first_few
+from ganger.domain.kube.phrase import Phrase, join_first_few, name_of_queue
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.why.case.case import Case
@@ -53,14 +53,20 @@ class BehindOtherWorkloadCheck(Check):
         for key in queued.admission.blocked_by[:_MAX_NAMED_BLOCKERS]:
             head = queued.objects.workloads[key]
             name = queued.objects.local_queues[f"{head.namespace}/{head.queue}"].cluster_queue
+            theirs = name_of_queue("ClusterQueue", name)
             if queued.objects.cluster_queues[name].queueing_strategy != "StrictFIFO":
-                first = (queued.job_of(key), f" of ClusterQueue {name} is ahead of it and takes the quota")
+                first = (
+                    queued.job_of(key),
+                    " of ClusterQueue ",
+                    theirs,
+                    " is ahead of it and takes the quota",
+                )
                 yield kueue_finding(
                     queued, Code.QUEUE_BEHIND_ANOTHER, first, remedies=switch_queue_remedies(queued)
                 )
                 continue
             summary = ("the idle quota that it needs is reserved for ", queued.job_of(key))
-            clauses = [(f"that job is waiting at the head of ClusterQueue {name}, which is StrictFIFO",)]
+            clauses = [("that job is waiting at the head of ClusterQueue ", theirs, ", which is StrictFIFO")]
             remedies = [
                 queue_policy_remedy(name, "queueingStrategy", "BestEffortFIFO"),
                 queue_policy_remedy(name, "preemption.reclaimWithinCohort", "Any"),
