@@ -1,11 +1,12 @@
 """The one place through which all answers go to a user who does not see all namespaces.
 
-Routes compute and cache their answers with all names. JSON, streams and plain text are filtered on their way
-out. A page is sent only if it was made of `redact_page_values`. Any other answer is refused.
+Routes compute and cache their answers with all names. Phrases are rendered with `make_visibility_predicate`,
+which hides by type. Then JSON, streams and plain text are filtered on their way out. A page is sent only if
+it was made of `redact_page_values`. Any other answer is refused.
 
 So a new route or field needs no code here, if it follows three rules. A sentence names an object of another
 namespace as `namespace/name`. A search by name uses `make_visibility_predicate` before it counts or sorts.
-The route reads through the served `Cluster`, and no cache in the store has messages.
+The route reads through the served `Cluster`, and renders a stored cause with `Audience.render_cause`.
 """
 
 import re

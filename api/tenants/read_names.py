@@ -1,10 +1,13 @@
 """Fills the index of names with all that a server reads of a log.
 
-A text can get into an answer, or into a cache, only from an event that the server has read or written, or
-from a State that it has loaded. Each of these is indexed before its reader gets it. So the index has all
-that an answer must hide, although it lacks the parts of the log for which nobody has asked. For that to hold,
-code that answers a tenant reads only through the served `Cluster` and its log, and no cache in the store
-contains messages.
+An untyped text can get into an answer only from an event that the server has read or written, or from a State
+that it has loaded. Each of these is indexed before its reader gets it. So the index has all that such a text
+must hide, although it lacks the parts of the log for which nobody has asked. For that to hold, code that
+answers a tenant reads only through the served `Cluster` and its log.
+
+The causes in the store are another source. Their names are hidden by the types of their parts, and the index
+can only make more of them visible. So a cache in the store may have a message only as a `QuotedText`, or as
+the `said` of a finding.
 
 The manifests of a State's objects can only make more words visible. They are read when a user needs them.
 

@@ -3,7 +3,9 @@
 ganger names an object of another namespace as `namespace/name`. That is hidden by its namespace alone, so two
 tenants may use the same names. Other schedulers write free text, in which any word can be a name, also of an
 object which the log does not have. So their words are hidden unless they are common, or the user knows them.
-ganger quotes such text in its own sentences, whole or in parts. So these words are hidden in all texts.
+
+A cause has such text only in typed parts, for `QuoteRedactor`, so its own words stay. In any other sentence,
+ganger may have quoted a message whole or in parts. So there, the words of all indexed messages are hidden.
 
 No word is hidden because another namespace uses it. The gap in a known sentence would reveal that name, and a
 tenant could remove any word from the answers to others. But the names of queues, and the words with which

@@ -9,6 +9,7 @@ from ganger.api.tenants.read_names import ReadNames
 from ganger.api.tenants.texts import TextRedactor
 from ganger.audit.periods.examination import examine
 from ganger.domain.kube.phrase import Audience, Private, QuotedText, Ref, phrase
+from ganger.domain.kube.times import SECOND
 from ganger.history.lookup.jobs import all_jobs
 from ganger.why.case.case import Case
 from support.objects.build import node, pod
@@ -67,6 +68,7 @@ def test_a_filter_that_has_read_the_whole_log_finds_no_name_outside_the_typed_pa
 @contextmanager
 def _new_server(store, tmp_path):
     api = Api(store)
+    api.clock.advance_to(api.clock.now() + 3600 * SECOND)  # only final periods are listed
     with closing(api.clusters):
         require_tokens(api, tmp_path, ada={"namespaces": ["default"]}, root={"namespaces": ["*"]})
         yield api
