@@ -90,6 +90,12 @@ class ForExisting(msgspec.Struct, frozen=True):
     is_about_pods: bool = False
 
 
+class OwnQueue(msgspec.Struct, frozen=True):
+    """The queue of the job that a phrase is about, or a queue above it. Whoever sees the job may see it."""
+
+    ref: Ref
+
+
 class QuotedText(msgspec.Struct, frozen=True):
     """Text that ganger did not write: the message of another program, a piece of it, or a queue's selector.
 
@@ -99,7 +105,7 @@ class QuotedText(msgspec.Struct, frozen=True):
     text: str
 
 
-Part = str | Ref | Private | RefList | ForExisting | QuotedText
+Part = str | Ref | Private | RefList | ForExisting | OwnQueue | QuotedText
 Phrase = tuple[Part, ...]
 """Parts that are joined without a gap."""
 
@@ -182,6 +188,8 @@ class Audience(NamedTuple):
             return part
         if isinstance(part, ForExisting):
             return part.text
+        if isinstance(part, OwnQueue):
+            return part.ref.kind_and_name
         if isinstance(part, QuotedText):
             return self.quote(part.text)
         if isinstance(part, Private):
@@ -228,7 +236,12 @@ def phrase(*words: str | Phrase) -> Phrase:
 
 def refs_in(phrases: Iterable[Phrase]) -> Iterator[Ref]:
     """Yield the object references in the phrases, in order, including duplicates."""
-    return (part for phrase in phrases for part in phrase if isinstance(part, Ref))
+    for phrase in phrases:
+        for part in phrase:
+            if isinstance(part, Ref):
+                yield part
+            elif isinstance(part, OwnQueue):
+                yield part.ref
 
 
 def name_of_queue(kind: str, name: str) -> Private:

@@ -128,6 +128,19 @@ def test_the_words_of_a_message_stay_in_gangers_own_cause(api, tmp_path):
     assert api.get(f"{OURS}/pods/a/why", **READER)["findings"][0]["text"] == text
 
 
+def test_a_cause_names_the_jobs_own_queue_although_no_user_of_it_was_indexed(api, tmp_path, monkeypatch):
+    monkeypatch.setattr("ganger.api.tenants.names.NameIndex._add_user", lambda *_: None)
+    Advising(api.served.cluster.log.store, *saved_cluster("gangs/kai-dra-over-limit.json.gz"))
+    api.served.cluster.refresh()
+    (namespace,) = {pod.namespace for pod in api.served.cluster.state.pods.values() if pod.node is None}
+    require_tokens(api, tmp_path, ada={"namespaces": [namespace]}, root={"namespaces": ["*"]})
+    url = f"{GANGER_V1}/why?namespace={namespace}"
+    shown, whole = (list(_summaries(api.get(url, **user))) for user in (READER, ADMIN))
+
+    assert "KAI's Queue " in whole[0]
+    assert shown == whole
+
+
 def test_the_cause_of_another_object_keeps_the_types_of_its_queues_and_quotes():
     queue, quote = Ref("ClusterQueue", "", "gpu"), QuotedText("hook")
     own, other = Ref("Secret", "ml", "token"), Ref("Job", "other", "eval")

@@ -11,10 +11,17 @@ from typing import ClassVar, Final
 
 from msgspec.structs import replace
 
-from ganger.domain.kube.phrase import Phrase, Private, Ref, join_phrases
+from ganger.domain.kube.phrase import (
+    OwnQueue,
+    Phrase,
+    Private,
+    Ref,
+    join_first_few,
+    join_phrases,
+    name_of_queue,
+)
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
 from ganger.domain.kube.resources import CPU
-from ganger.domain.kube.wording import first_few
 from ganger.interpreting.describing.figures.causes import CauseKind
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.commands import Command
@@ -117,7 +124,7 @@ class GangQueueCheck(Check):
             yield Finding(
                 code=UNREADABLE,
                 status=Effect.UNKNOWN,
-                summary=("ganger cannot check its quota, because ", queue_ref(name), trouble),
+                summary=("ganger cannot check its quota, because ", own_queue(name), trouble),
                 clauses=((tree.problems.get(name, cycle),),),
                 not_judged=("Queue",),
             )
@@ -133,11 +140,11 @@ class GangQueueCheck(Check):
                 remedy = (Private(queue_ref(meant[0]), likely, f"{_ASK_FOR_A_QUEUE}, or "), *remedy)
             elif leaves:
                 remedy = (*remedy, ", or ", _choice_of_queues("use one of", leaves))
-            finding = self.unusable_queue_finding((queue_ref(name), " does not exist"), remedy)
+            finding = self.unusable_queue_finding((own_queue(name), " does not exist"), remedy)
             yield replace(finding, absent=(queue_ref(name),))
         else:
             child = f"its Queue {gang.queue}" if len(chain) == 1 else f"Queue {chain[-1].name}"
-            why = (queue_ref(name), f", the parent of {child}, does not exist")
+            why = (own_queue(name), f", the parent of {child}, does not exist")
             finding = self.unusable_queue_finding(why, ("create ", queue_ref(name)))
             yield replace(finding, absent=(queue_ref(name),))
 
@@ -152,7 +159,7 @@ class GangQueueCheck(Check):
     def non_leaf_queue_findings(self, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
         if children := tree.children(gang.queue):
             why = (
-                queue_ref(gang.queue),
+                own_queue(gang.queue),
                 f" has child Queues, and {self.reader.system} accepts jobs only in leaf Queues",
             )
             yield self.unusable_queue_finding(
@@ -173,7 +180,7 @@ class GangQueueCheck(Check):
             over.queue for over in named if over.queue != gang.queue and over.rule not in _OF_CLUSTER
         )
         clauses: list[Phrase] = [
-            (queue_ref(name), f" is an ancestor of its Queue {gang.queue}") for name in ancestors
+            (own_queue(name), f" is an ancestor of its Queue {gang.queue}") for name in ancestors
         ]
         remedies: list[Remedy] = []
         for over in overruns:
@@ -193,7 +200,7 @@ class GangQueueCheck(Check):
         room = {Horizon.NOW: max(over.limit - over.used, 0)}
         if over.rule not in _CHANGING and (not own or len(gang.bound) < (case.job.needed or 0)):
             room[Horizon.IF_EMPTY] = over.limit - own
-        owner: Phrase = (f"{self.reader.system}'s ", queue_ref(over.queue))
+        owner: Phrase = (f"{self.reader.system}'s ", own_queue(over.queue))
         if over.rule in _OF_CLUSTER:
             owner = (f"{self.reader.system}'s cluster-wide limit",)
         return QuotaRow(
@@ -282,6 +289,10 @@ def queue_ref(name: str) -> Ref:
     return Ref("Queue", "", name)
 
 
+def own_queue(name: str) -> OwnQueue:
+    return OwnQueue(queue_ref(name))
+
+
 def amount_text(resource: str, amount: int) -> str:
     """Format an amount of `resource`. KAI's GPUs are in thousandths, as cpu is."""
     return format_amount(CPU if resource == GPU else resource, amount)
@@ -289,4 +300,5 @@ def amount_text(resource: str, amount: int) -> str:
 
 def _choice_of_queues(advice: str, names: Sequence[str]) -> Private:
     """A tenant sees only the queues that it has used, so it may have to ask for a name."""
-    return Private(queue_ref(names[0]), f"{advice}: {first_few(names)}", _ASK_FOR_A_QUEUE)
+    choice = join_first_few((name_of_queue("Queue", name),) for name in names)
+    return Private(queue_ref(names[0]), (f"{advice}: ", *choice), _ASK_FOR_A_QUEUE)

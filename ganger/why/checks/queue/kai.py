@@ -49,6 +49,7 @@ from ganger.why.checks.queue.gang_queues import (
     GangQueueCheck,
     amount_text,
     merge_raise_remedies,
+    own_queue,
     queue_ref,
     raise_queue_field_remedy,
 )
@@ -84,7 +85,7 @@ class KaiQueueCheck(GangQueueCheck):
             yield self._no_parent_finding(case, gang)
 
     def _no_parent_finding(self, case: Case, gang: QueuedGang) -> Finding:
-        queue = queue_ref(gang.queue)
+        queue = own_queue(gang.queue)
         finding = self.unusable_queue_finding(
             (queue, " has no parent, which probably makes KAI skip its jobs"),
             ("if KAI is older than 0.13, set spec.parentQueue in ", queue),
@@ -106,7 +107,7 @@ class KaiQueueCheck(GangQueueCheck):
         if other is not None:
             label = describe_pool_label(other.pool)
             why = (
-                queue_ref(other.name),
+                own_queue(other.name),
                 f" has {label}, but the job's PodGroup has {describe_pool_label(gang.pool)}",
             )
             remedy: Phrase = ("put ", queue_ref(other.name), " in the same node pool as its child Queues")
@@ -280,7 +281,7 @@ class ReclaimAnalysis:
             share, total = (amount_text(name, each) for each in (over.limit, self.shares.total[name]))
             would_use = amount_text(name, over.used + over.asked)
             why: Phrase = (
-                queue_ref(gang.queue),
+                own_queue(gang.queue),
                 f" would then use {would_use} {name}, and its fair share is {share} of {total}",
             )
         elif not is_lent:

@@ -42,6 +42,7 @@ from ganger.why.checks.queue.gang_queues import (
     GangQueueCheck,
     amount_text,
     merge_raise_remedies,
+    own_queue,
     queue_ref,
     raise_queue_field_remedy,
 )
@@ -70,7 +71,7 @@ class VolcanoQueueCheck(GangQueueCheck):
     reads = (VOLCANO_QUEUES.queue_kind,)
 
     def findings_for_gang(self, case: Case, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
-        queue = queue_ref(gang.queue)
+        queue = own_queue(gang.queue)
         if (state := tree.queues[gang.queue].state) != "Open":
             command = Command(
                 "vcctl", "queue", ("operate", "-a", "open", "-n", gang.queue), spans_cluster=True
