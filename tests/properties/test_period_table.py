@@ -203,6 +203,12 @@ def test_an_update_writes_only_lasting_periods(world, monkeypatch):
     assert 0 < len(written) == sum(each.until is None for each in before) < len(before)
 
 
+def test_a_current_table_is_not_computed_again(world, monkeypatch):
+    monkeypatch.delattr(SharedPeriodList, "entries")
+    update_period_table(world.cluster)
+    assert read_current_rows(world.cluster)
+
+
 @pytest.mark.parametrize("change", ["seconds = seconds + 1", "blockers = '[\"Pod/a/b\"]'", "id = -id"])
 def test_edited_rows_are_not_read(world, change):
     execute(world.cluster, f"UPDATE job_periods SET {change}")

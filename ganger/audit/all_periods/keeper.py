@@ -31,6 +31,9 @@ IDLE_UPDATE_S: Final = 300.0
 _REST_PER_WORK: Final = 9
 _MAX_REST_S: Final = 600.0
 
+_IDLE_REST_PER_WORK: Final = 99
+_MAX_IDLE_REST_S: Final = 3_600.0
+
 _OTHER_KEEPER_S: Final = 60.0
 """If another process has written the table, this one leaves it alone for so long."""
 
@@ -115,7 +118,8 @@ class PeriodKeeper:
             log.warning(message, events.stream, IDLE_UPDATE_S, problem)
             rest = IDLE_UPDATE_S
         kept.rests_until = now + took + rest
-        kept.due_at = now + took + IDLE_UPDATE_S
+        idle_rest = min(took * _IDLE_REST_PER_WORK, _MAX_IDLE_REST_S)
+        kept.due_at = now + took + max(idle_rest, IDLE_UPDATE_S)
         kept.mark = PeriodTable(events).read_mark()
 
     def _run_process(self, request: UpdateRequest) -> str:

@@ -3,6 +3,7 @@
 It prints why it has failed, and exits with 1. It ends as soon as its parent does, which closes its input.
 """
 
+import gc
 import os
 import sys
 import threading
@@ -25,12 +26,16 @@ lazy from ganger.worker.cluster_view import ClusterView
 _NICENESS: Final = 10
 """With the lowest priority, a busy machine could keep it from ending a transaction for which others wait."""
 
+_GC_THRESHOLD: Final = 200_000
+"""As in a command: imports and States create many objects, but little garbage."""
+
 _MAX_REASON: Final = 1_000
 """The parent reads the reason only after the exit, so it must fit into the pipe."""
 
 
 def main() -> int:
     os.nice(_NICENESS)  # before the lazy imports, which are most of a small update
+    gc.set_threshold(_GC_THRESHOLD)
     request = msgspec.json.decode(sys.stdin.buffer.readline(), type=UpdateRequest)
     threading.Thread(target=_exit_with_parent, daemon=True).start()
     try:

@@ -17,8 +17,7 @@ def read_current_rows(cluster: ClusterView) -> list[PeriodRow] | None:
     if stored is None:
         return None
     mark, rows = stored
-    head, now = read_log_end(cluster)
-    return _decode(rows) if (mark.position, mark.now) == (head.position, now) else None
+    return _decode(rows) if read_log_end(cluster).is_reached_by(mark) else None
 
 
 def has_valid_mark(cluster: ClusterView) -> bool:

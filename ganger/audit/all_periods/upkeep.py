@@ -35,6 +35,9 @@ class LogEnd(NamedTuple):
     head: LogHead
     now: int
 
+    def is_reached_by(self, mark: PeriodMark) -> bool:
+        return (mark.position, mark.now) == (self.head.position, self.now)
+
 
 def read_log_end(cluster: ClusterView) -> LogEnd:
     present, head = present_time(cluster), cluster.log.head()
@@ -58,9 +61,10 @@ def update_period_table(
     """
     log, table, code = cluster.log, PeriodTable(cluster.log), code_digest()
     mark, end = table.read_counted_mark(), read_log_end(cluster)
-    can_go_on = mark is not None and not starts_again and is_mark_of(log, mark, code)
-    if mark is not None and can_go_on and _go_on(cluster, table, mark, end, give_way):
-        return
+    if mark is not None and not starts_again and is_mark_of(log, mark, code):
+        is_current = end.is_reached_by(mark)
+        if is_current or _go_on(cluster, table, mark, end, give_way):
+            return
     start = log.head_before_start()
     empty = PeriodMark(
         code=code,
