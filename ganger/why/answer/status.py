@@ -20,7 +20,6 @@ from ganger.interpreting.describing.next_try import describe_min_count_shortfall
 from ganger.interpreting.describing.stop_words import describe_last_eviction
 from ganger.interpreting.findings.codes import Code, Trait, codes_with
 from ganger.interpreting.findings.finding import Effect, Finding, Stage
-from ganger.interpreting.workloads.gang_systems.adapter import GangSystemAdapter
 from ganger.interpreting.workloads.read_scope import forbidden_resources
 from ganger.interpreting.workloads.trimming.verdicts import GATED
 from ganger.why.answer.conclusions import SchedulingStatus
@@ -31,6 +30,7 @@ from ganger.why.case.kueue.stored import is_workload_admitted
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
 from ganger.why.case.succeeded_group import has_succeeded_earlier
 lazy from ganger.interpreting.observing.gangs.memberships import suffixed_gang_key
+lazy from ganger.interpreting.workloads.gang_systems.adapter import GangSystemAdapter
 lazy from ganger.interpreting.workloads.gang_systems.missing_quota import parse_missing_quota
 lazy from ganger.interpreting.workloads.gang_systems.registry import ADAPTERS
 lazy from ganger.why.case.room_once_admitted import dry_run_once_admitted
