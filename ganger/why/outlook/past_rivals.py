@@ -4,7 +4,7 @@ The room is the scarcest resource on the nodes that the job could use, or else t
 """
 
 from collections.abc import Container, Iterable, Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 from ganger.domain.state.state import State
@@ -36,7 +36,7 @@ class Release(NamedTuple):
     amount: int
 
 
-@dataclass
+@dataclass(slots=True)
 class _CapacityUse:
     """A period in which another job's Pod or Workload used capacity on a node or in a flavor.
 
@@ -53,6 +53,10 @@ class _CapacityUse:
     manifest: int = 0
     end: tuple[int, int] | None = None
     """A position and its time."""
+
+    def length_until(self, time: int) -> int:
+        """Return its length. If it has not ended, it counts up to `time`."""
+        return max((time if self.end is None else self.end[1]) - self.since, 0)
 
 
 @dataclass
@@ -152,7 +156,11 @@ def _part_of_use(use: _CapacityUse, since: int, until: int) -> _CapacityUse | No
     end = use.end if use.end is not None and use.end[1] <= until else (0, until)
     has_ended_before = use.end is not None and use.end[1] <= since
     has_begun_after = use.since >= until > since
-    return None if has_ended_before or has_begun_after else replace(use, since=max(use.since, since), end=end)
+    if has_ended_before or has_begun_after:
+        return None
+    return _CapacityUse(
+        use.job, use.place, use.amount, max(use.since, since), use.is_later, use.uid, use.manifest, end
+    )
 
 
 def _uses_by_owner(
@@ -162,7 +170,7 @@ def _uses_by_owner(
     own: str | None,
     later: LaterArrivals,
 ) -> tuple[list[_CapacityUse], bool]:
-    """Return other jobs' capacity uses, attributed to their owners, and whether the list was truncated."""
+    """Give `uses` to their owners. Return those of other jobs, and whether the list was truncated."""
     every = list(dict.fromkeys(each.job for each in uses))
     jobs = every[:_MAX_OWNERS]
     found = cluster.manifests_at({manifests[job] for job in jobs})
@@ -176,8 +184,10 @@ def _uses_by_owner(
         owner, gang = owners[use.job], (use.job, use.uid)
         if use.is_later and gang not in has_arrived_later:
             has_arrived_later[gang] = later.includes(use.job, owner, use.manifest)
-        judged = replace(use, is_later=use.is_later and has_arrived_later[gang])
-        named.append(judged if owner is None else replace(judged, job=owner, uid=""))
+        use.is_later = use.is_later and has_arrived_later[gang]
+        if owner is not None:
+            use.job, use.uid = owner, ""
+        named.append(use)
     return named, jobs != every
 
 
@@ -217,7 +227,7 @@ def _rivals_from_uses(uses: Iterable[_CapacityUse], end: int, resource: str) -> 
     rivals = Rivals(resource=resource)
     for job, job_uses in by_job.items():
         rivals.lengths[job] = _covered_duration(job_uses, end)
-        rivals.usage[job] = sum(each.amount * _covered_duration([each], end) for each in job_uses)
+        rivals.usage[job] = sum(each.amount * each.length_until(end) for each in job_uses)
         earlier = {each.uid for each in job_uses if not each.is_later}
         rivals.overtakers |= {(job, each.uid): None for each in job_uses if each.uid not in earlier}
     return rivals
