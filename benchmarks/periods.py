@@ -8,6 +8,8 @@ import time
 from functools import partial
 from typing import Final
 
+from sqlalchemy import delete
+
 from benchmarks.harness import THE_COST, Row, median_ratio, sized
 from benchmarks.pool_cluster import PoolCluster
 from benchmarks.rejection_causes import TEAMS, play_day
@@ -20,6 +22,7 @@ from ganger.audit.rejections import RejectionFilter, count_rejections
 from ganger.domain.kube.times import LATEST
 from ganger.history.times.moments import Moment
 from ganger.store.engine import Store
+from ganger.store.tables import examinations
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 
@@ -52,6 +55,7 @@ def cost_of_age() -> float:
 
 
 def _read_all_pages(store: Store) -> None:
+    _drop_examinations(store)
     shared = SharedPeriodList(Cluster.open(store, "default", clock=SystemClock()), is_complete=True)
     read = list_periods(shared, PeriodFilter(), BEGINNING, PAGE_SIZE)
     assert read.page.next is not None
@@ -60,8 +64,14 @@ def _read_all_pages(store: Store) -> None:
 
 
 def _count_by_cause(store: Store) -> None:
+    _drop_examinations(store)
     cluster = Cluster.open(store, "default", clock=SystemClock())
     assert count_rejections(cluster, RejectionFilter(), "cause", examiner=WaitExaminer(cluster)).rejections
+
+
+def _drop_examinations(store: Store) -> None:
+    with store.write_transaction() as connection:
+        connection.execute(delete(examinations))
 
 
 def _read_page_near_end(cluster: Cluster) -> None:

@@ -8,7 +8,7 @@ A result is filed under its type and its question. It is valid while all of thes
 - for a result in the store, ganger's source and its plugins (`code_digest.py`).
 
 A process keeps results in memory, and also in the store if it may write to it. A miss only means that the
-caller computes. A result names objects by typed references, so it holds for every reader.
+caller computes. A result is not yet worded for a reader.
 """
 
 from bisect import bisect_right
@@ -66,16 +66,19 @@ class KeptResults:
 
     Create it before anything is computed. As a context, it saves the new results when it ends. The `repr` of
     a question must identify it.
+
+    With `has_messages`, the results quote other programs in plain strings. A server hides the names in such
+    a text only if it has read its event, so a server with tenants does not take them from the store.
     """
 
-    def __init__(self, cluster: ClusterView, end: int | None = None) -> None:
+    def __init__(self, cluster: ClusterView, end: int | None = None, *, has_messages: bool = False) -> None:
         self._cluster = cluster
         self._log = log = cluster.log
         self._end = log.head().position if end is None else end
         self._start = log.head_before_start()
         self._memory = _MEMORIES.setdefault(log, BoundedStore(MAX_BYTES, _size_of))
         self._is_stored = log.has_store and not isinstance(log, ContinuedLog)
-        self._may_read = self._is_stored
+        self._may_read = self._is_stored and not (has_messages and log.on_read is not None)
         self._may_save = self._is_stored and not log.store.read_only
         self._unsaved: dict[bytes, _Entry] = {}
         gaps = [each.gap for each in read_gaps_split_by_kind(log)]

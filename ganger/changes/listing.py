@@ -177,7 +177,7 @@ class ChangesSearch:
             operations = _read_operations(self._end, self._oldest_change_time(), search)
             found = self._found = _Found(self._period_of(operations), operations, [])
             search.gaps_of_pods = gaps_of_pods(found.period)
-            with KeptResults(self._end.cluster, self._end.state.position) as past:
+            with KeptResults(self._end.cluster, self._end.state.position, has_messages=True) as past:
                 for victim in _find_victims(found.period, operations, search, past):
                     found.victims.append(victim)
             search.was_cut_short = any(search.unexamined()) and search.is_late()

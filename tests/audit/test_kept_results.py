@@ -11,6 +11,7 @@ from typing import Any, get_args, get_type_hints
 import pytest
 import zstandard
 
+from ganger.api.tenants.read_names import ReadNames
 from ganger.audit import code_digest, kept_results
 from ganger.audit.kept_results import KeptResults
 from ganger.audit.packed_values import pack, unpack
@@ -117,3 +118,14 @@ def test_each_part_of_a_kept_result_can_be_unpacked(kind):
     plain = {str, int, bool, bytes, float, NoneType, Any, Hashable}
     for each in classes_below(kind, set()) - plain:
         assert unpack(pack(each)) is each
+
+
+def test_server_with_tenants_takes_no_untyped_message_from_the_store(path):
+    with closing(open_store(str(path), create=False)) as store:
+        with KeptResults(cluster_in(store), has_messages=True) as kept:
+            kept.keep("preempted by secret", "stop", until=0)
+        command, server = cluster_in(store), cluster_in(store)
+        ReadNames(server, server)
+
+        assert KeptResults(command, has_messages=True).recall(str, "stop")
+        assert KeptResults(server, has_messages=True).recall(str, "stop") is None

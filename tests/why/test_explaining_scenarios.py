@@ -45,6 +45,8 @@ def objects_of(cluster: Cluster) -> list[tuple[Kind, str]]:
 def agrees(cluster: Cluster, kind: Kind, key: str, told: Explanation) -> bool:
     """Whether an explanation says what the object's own condition says."""
     shown = cluster.get_object(kind, key)
+    if shown is None and kind.name == "PodGroup" and cluster.state.members_of(key).pending:
+        return told.findings[0].code == "scheduling.missingGroup"  # the Pods that wait for it are its job
     if shown is None:
         return told.verdict is VerdictKind.DELETED and told.before is not None
     conditions = shown.get("status", {}).get("conditions", [])
