@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 
 from ganger.audit.all_periods.identities import Identities, Identity
 from ganger.audit.all_periods.kept_waits import KeptWaits
+from ganger.audit.all_periods.orphans import Orphans
 from ganger.audit.all_periods.roster import JobName, JobRoster
 from ganger.audit.periods.periods import JobOutline, JobPeriods, Period, periods_of_jobs
 from ganger.audit.story.past_job import PastJob
@@ -103,8 +104,9 @@ def entries_of(
                 give_way()
         for job in jobs:
             job.waits = {index: names[job.name].with_bookmarks(wait) for index, wait in job.waits.items()}
+        orphans = Orphans(cluster, roster.start)
         for job, periods in zip(jobs, periods_of_jobs(jobs) if jobs else (), strict=True):
-            entries[job.name] += _entries_of_job(job, periods, roster.start)
+            entries[job.name] += _entries_of_job(job, periods, roster.start, orphans)
     return entries
 
 
@@ -118,7 +120,7 @@ def _past_of(cluster: ClusterView, name: JobName, state: State, now: int) -> Pas
     return PastJob(excerpt, last_state=state)
 
 
-def _entries_of_job(job: _Job, periods: JobPeriods, start: int) -> Iterator[Entry]:
+def _entries_of_job(job: _Job, periods: JobPeriods, start: int, orphans: Orphans) -> Iterator[Entry]:
     """Yield the entries of one job. None comes before the position at which it became a job.
 
     Its life can begin earlier, as that of a tree does with a group that was created before the root.
@@ -130,6 +132,8 @@ def _entries_of_job(job: _Job, periods: JobPeriods, start: int) -> Iterator[Entr
     arrival = next((each for each in job.name.arrivals if first <= each <= last or each == start), 0)
     position = 0 if arrival <= start else arrival
     identities = Identities(job.name.ref, job.history)
+    if orphans.has(job.name.ref, identities):
+        return
 
     def entry(place: Moment, state: LifeState, period: Period | None) -> Entry:
         earlier = (

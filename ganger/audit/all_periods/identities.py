@@ -2,6 +2,7 @@
 
 from bisect import bisect
 from collections.abc import Iterator
+from itertools import pairwise
 from operator import attrgetter
 from typing import NamedTuple
 
@@ -22,6 +23,7 @@ class Identity(NamedTuple):
     uid: str | None
     labels: dict[str, str]
     created: int = 0
+    has_owner: bool = False
 
 
 class _Owner(msgspec.Struct):
@@ -58,6 +60,13 @@ class Identities:
         is_late = first.created > last.at + HINDSIGHT_US  # readers may have the item already
         return _of_first_pod(self._job, self._history) if is_late else first
 
+    def has_lost_owner_between(self, after: int, last: int) -> bool:
+        """Whether the job's own object has lost its last owner at a position in (`after`, `last`]."""
+        return any(
+            before.has_owner and not version.has_owner and after < version.position <= last
+            for before, version in pairwise(self._versions)
+        )
+
 
 def _versions_of(job: Ref, history: ObjectLife) -> Iterator[Identity]:
     types = (f"{job.kind}Added", f"{job.kind}Updated", ev.ObjectObserved.__name__)
@@ -71,7 +80,8 @@ def _versions_of(job: Ref, history: ObjectLife) -> Iterator[Identity]:
         if is_own and isinstance(change.object, msgspec.Raw):
             metadata = _metadata_of(change.object)
             created = min(parse_time_or(metadata.creation_timestamp, event.at), event.at)
-            yield Identity(event.position, history.uid, metadata.labels or {}, created)
+            has_owner = bool(metadata.owner_references)
+            yield Identity(event.position, history.uid, metadata.labels or {}, created, has_owner)
 
 
 def _of_first_pod(job: Ref, history: ObjectLife) -> Identity:
