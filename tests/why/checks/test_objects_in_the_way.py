@@ -7,10 +7,11 @@ import re
 import msgspec
 import pytest
 
-from ganger.domain.kube.phrase import Audience
+from ganger.audit.periods.examination import case_in, examine
+from ganger.domain.kube.phrase import Audience, Ref
 from ganger.why.question import why_job
 from support.commands.cli_world import Ganger
-from support.objects.job_objects import NODE, new_job, owned
+from support.objects.job_objects import NODE, TEMPLATE, new_job, owned
 from support.objects.queued_jobs import FIT, full_kai_queue, full_kueue_queue, full_volcano_queue
 from support.paths import DATA
 from support.questions.asking import answer, case_of, codes
@@ -184,6 +185,16 @@ def test_a_controller_that_waits_for_itself_is_examined_once():
     objects = installed(KUEUE, fits_nowhere)
     objects[-1]["spec"]["schedulingGates"] = [{"name": "kueue.x-k8s.io/admission"}]
     assert answer([*full_kueue_queue(), *objects], FIT).findings[0].code == DOWN
+
+
+@pytest.mark.parametrize("state", [crashes, fits_nowhere])
+def test_a_controller_is_down_for_a_job_whichever_job_was_examined_first(state):
+    untouched = new_job("Job-volcano", "new", tasks=[{"name": "w", "replicas": 1, "template": TEMPLATE}])
+    del untouched["status"]
+    objects = [*full_volcano_queue(), untouched, *installed("volcano-controllers", state)]
+    with case_of(objects, "Job/team/new") as first:
+        assert "named like its operator" in Audience().render(examine(first).summary)
+        assert examine(case_in(first.cluster, first.state, first.now, Ref.parse(FIT))).code == DOWN
 
 
 def test_a_tenant_learns_only_that_the_controller_is_down():

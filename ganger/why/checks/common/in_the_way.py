@@ -1,6 +1,7 @@
 """Says why another Pod or Deployment, which a job depends on, does not run. It gets the ordinary checks."""
 
-from typing import NamedTuple
+from dataclasses import replace
+from typing import Final, NamedTuple
 
 from ganger.domain.kube.phrase import Audience, Phrase, Private, Ref
 from ganger.interpreting.findings.commands import Command
@@ -9,6 +10,9 @@ from ganger.interpreting.findings.headline import sort_headline_first
 from ganger.interpreting.findings.remedy_kinds import RemedyKind
 from ganger.why.case.case import Case
 from ganger.why.checks.registry import checks_of
+
+_WITHIN_OBSTACLE: Final = "within an obstacle"
+"""The key that marks the `common` cache of an obstacle's own checks."""
 
 
 class Obstacle(NamedTuple):
@@ -46,17 +50,26 @@ def diagnose_obstacle(case: Case, ref: Ref) -> Obstacle | None:
     """Return the main cause of an existing object; None if nothing blocks it.
 
     It is examined once for each State. An object can be in its own way, as a controller that waits in its own
-    queue is. So it counts as unblocked while its checks run.
+    queue is. So it counts as unblocked while its checks run. What those checks find out may rest on that, so
+    no job shares their cache.
     """
     known = case.cached_for_all_jobs(_new_obstacle_cache)
     if ref not in known:
         known[ref] = None
-        known[ref] = _run_checks(case.for_other_job(ref).with_foreign_pods_queued())
+        known[ref] = _run_checks(_case_of_obstacle(case, ref))
     return known[ref]
 
 
 def ganger_why_command(ref: Ref) -> Command:
     return Command("ganger", "why", (f"{ref.kind.lower()}/{ref.name}",), ref.namespace, targets=(ref,))
+
+
+def _case_of_obstacle(case: Case, ref: Ref) -> Case:
+    other = case.for_other_job(ref)
+    if _WITHIN_OBSTACLE not in other.common:
+        other = replace(other, common={_WITHIN_OBSTACLE: True})
+        other.cached_for_all_jobs(_new_obstacle_cache)[ref] = None
+    return other.with_foreign_pods_queued()
 
 
 def _new_obstacle_cache(_: Case) -> dict[Ref, Obstacle | None]:
