@@ -1,8 +1,8 @@
 """The question of `ganger periods`. Its rows come from the table `job_periods` or from the log."""
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import count
 
 from ganger.audit.all_periods.items import rows_of_items
@@ -31,9 +31,14 @@ class PeriodQuestion:
     activity: PeriodActivity | None = None
     cause: str | None = None
 
-    def select(self, rows: Iterable[PeriodRow]) -> tuple[PeriodRow, ...]:
-        """Return the rows that pass all filters but those by time."""
-        return tuple(filter(self._wants, rows))
+    def select(self, rows: Sequence[PeriodRow], notes: Iterable[str]) -> PeriodRows:
+        """Return the rows that pass all filters but those by time. If none has the cause, name the others."""
+        items = tuple(filter(self._wants, rows))
+        if self.cause and not items:
+            others = filter(replace(self, cause=None)._wants, rows)
+            if codes := sorted({each.cause for each in others if each.cause}):
+                notes = (f"The waits have other causes: {', '.join(codes)}.", *notes)
+        return PeriodRows(items=items, notes=tuple(notes))
 
     def _wants(self, row: PeriodRow) -> bool:
         if self.namespace not in (None, row.namespace) or self.activity not in (None, row.activity):
@@ -50,11 +55,11 @@ def read_period_rows(cluster: ClusterView, question: PeriodQuestion) -> PeriodRo
         rows = _rows_of_table(cluster, may_fill=question.namespace is None)
         if rows is not None:
             notes = notes_on_log(cluster, parse_period(cluster, EventSelection()))
-            return PeriodRows(items=question.select(rows), notes=tuple(notes))
+            return question.select(rows, notes)
     wanted = PeriodFilter(since=question.since, until=question.until, namespace=question.namespace, wide=True)
     with _counting_steps() as count_step:
         page = list_periods(SharedPeriodList(cluster, is_complete=True), wanted, give_way=count_step).page
-    return PeriodRows(items=question.select(rows_of_items(page.items)), notes=page.notes)
+    return question.select(rows_of_items(page.items), page.notes)
 
 
 def _rows_of_table(cluster: ClusterView, *, may_fill: bool) -> list[PeriodRow] | None:

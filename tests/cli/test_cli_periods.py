@@ -136,3 +136,13 @@ def test_csv_keeps_a_uid_that_looks_like_a_formula_as_text(ganger):
     (row,) = csv.DictReader(ganger("periods", "-f", "-", "-o", "csv", stdin=dump).out.splitlines())
 
     assert row["uid"] == "'=1+1"
+
+
+@pytest.mark.usefixtures("imported")
+def test_a_cause_that_no_wait_has_gets_a_note_with_the_causes(ganger):
+    result = ganger("periods", "-A", "--cause", "resources")
+
+    assert result.out == ""
+    assert "The waits have other causes: scheduling.resources." in result.err
+    assert "other causes" not in ganger("periods", "-A", "--cause", "scheduling.resources").err
+    assert "other causes" not in ganger("periods", "notebook-amara", "--cause", "resources").err

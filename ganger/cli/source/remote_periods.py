@@ -28,6 +28,6 @@ def fetch_period_rows(client: Client, question: PeriodQuestion) -> PeriodRows:
             items += page.items
             notes |= dict.fromkeys(page.notes)
             if page.next is None:
-                return PeriodRows(items=question.select(rows_of_items(items)), notes=tuple(notes))
+                return question.select(rows_of_items(items), notes)
             bar(len(items))
             query["after"] = str(page.next)
