@@ -8,7 +8,6 @@ import pytest
 
 from ganger.changes import stuck_jobs
 from ganger.changes.listing import list_changes
-from support.stores.kept_results import without_kept_results
 from ganger.counterfactuals import search_budget
 from ganger.domain.events import NotWatched
 from ganger.domain.kube.times import SECOND
@@ -23,6 +22,7 @@ from support.running.changing_cluster import ChangingCluster
 from support.stopped_jobs.cluster import PlayedCluster
 from support.stopped_jobs.jobs import BatchJob
 from support.stores.empty_store import open_new_store
+from support.stores.kept_results import without_kept_results
 from support.suite.rounds import SIZE, rounds
 from support.week.operations import LOSSES, WeekOfOperations
 from support.week.script import Week
