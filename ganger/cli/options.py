@@ -302,7 +302,9 @@ def _use_cluster_instead_of_store(cluster: ObservedCluster, server: object) -> N
     if cluster.files and cluster.overrides != NO_OVERRIDES:
         raise click.UsageError("kubectl's flags are for a running cluster, not for a file", context)
     if is_store_file(cluster.files):
-        context.obj = replace(_settings_of(context), store=str(cluster.files[0]), observed=None)
+        context.obj = replace(
+            _settings_of(context), store=str(cluster.files[0]), observed=None, is_store_given_as_file=True
+        )
     else:
         context.obj = replace(_settings_of(context), observed=cluster)
 

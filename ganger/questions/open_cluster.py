@@ -109,8 +109,10 @@ def open_configured_store(
 
 def may_write_caches(settings: Settings) -> bool:
     """Whether the store is writable and needs no schema upgrade, so that a query may cache data in it."""
+    if settings.observed is not None or settings.is_store_given_as_file:
+        return False
     try:
-        return settings.observed is None and is_current_and_writable(settings.store)
+        return is_current_and_writable(settings.store)
     except StoreError:  # opening it for reading reports the error
         return False
 

@@ -43,6 +43,8 @@ class Settings:
     declarations: "tuple[JobKind, ...] | None" = None  # noqa: UP037 - or the class would load it
     """The kinds of job that `--kinds` declares; None if it is not given."""
     kind_files: tuple[str, ...] = ()
+    is_store_given_as_file: bool = False
+    """Whether `-f` has named the store. Such a file may be evidence, so not even a cache is written to it."""
 
     @property
     def file(self) -> Path | None:

@@ -109,6 +109,16 @@ def test_report_writes_its_cache_only_to_a_writable_up_to_date_store(revision, m
     assert (contents(Path.cwd()) != before) is is_changed
 
 
+@pytest.mark.parametrize("words", ["report", "periods -A", "rejections -A --by cause", "changes"])
+def test_store_that_is_given_as_a_file_gets_no_cache(words, ganger):
+    fill_store(ganger, "evidence.db")
+    before = Path("evidence.db").read_bytes()
+
+    assert ganger(*words.split(), "-f", "evidence.db").code in (0, 1)
+
+    assert Path("evidence.db").read_bytes() == before
+
+
 @pytest.mark.slow
 def test_old_schema_database_is_read_and_backed_up_without_an_upgrade(postgres_url, ganger, folder):
     fill_store(ganger, postgres_url)
