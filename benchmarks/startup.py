@@ -1,9 +1,11 @@
 """How much cpu a command takes that reads a small store or a small file, imports included."""
 
 import os
+import sqlite3
 import subprocess
 import sys
 from collections.abc import Iterator, Sequence
+from contextlib import closing
 from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
@@ -102,10 +104,20 @@ class Usage(NamedTuple):
 
 def median_usages(folder: str, *commands: tuple[str, ...], runs: int = 5) -> Iterator[Usage]:
     """Yield for each of ganger's `commands` the medians of alternating runs."""
-    rounds = [[usage_of((GANGER, *each), folder) for each in commands] for _ in range(sized(runs, tiny=1))]
+    rounds = [
+        [_usage_without_examinations(each, folder) for each in commands] for _ in range(sized(runs, tiny=1))
+    ]
     for usages in zip(*rounds, strict=True):
         seconds = median(each.seconds for each in usages)
         yield Usage(seconds, median(each.mebibytes for each in usages), usages[0].output)
+
+
+def _usage_without_examinations(words: tuple[str, ...], folder: str) -> Usage:
+    """An earlier run may have kept its examinations in a store of the folder."""
+    for path in Path(folder).glob("*.db"):
+        with closing(sqlite3.connect(path)) as store, store:
+            store.execute("DELETE FROM examinations")
+    return usage_of((GANGER, *words), folder)
 
 
 def usage_of(command: Sequence[str], folder: str | Path, *, forked: bool = FORKED) -> Usage:
