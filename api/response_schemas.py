@@ -53,6 +53,7 @@ from ganger.quota.listing import QuotaListing
 from ganger.replay.result import ReplayResult
 from ganger.report.totals import Report
 from ganger.whatif.answer import WhatIf
+from ganger.whatif.configured_replay import ConfiguredReplay
 from ganger.whatif.remedy_simulation import TriedHelp
 from ganger.why.answer.explanation import Brief, Explanation
 from ganger.why.waiting.overview_items import UnstartedJobs
@@ -77,6 +78,7 @@ _ANSWERS: Final = (
     AttemptRecord,
     Brief,
     Configuration,
+    ConfiguredReplay,
     Entry,
     EntryPage,
     Envelope,

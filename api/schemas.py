@@ -4,7 +4,7 @@ Most answers are encoded from a struct, which also describes them. The structs h
 are made of stored bytes and of plain objects. `response_schemas.py` builds the schemas from the structs.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from types import UnionType
 from typing import Any, Final, get_args
 
@@ -176,19 +176,22 @@ class Configuration(AnswerBody):
     """`policy`, `retry`, `siblings`, and the settings of the policy `gpu`, as for `ganger config set`."""
 
 
-def schema_ref(answer: type | UnionType | str) -> dict[str, Any]:
+def schema_ref(answer: type | UnionType | str | tuple[str, ...]) -> dict[str, Any]:
     """Return a `$ref` to the schema of a class or with a name; for a union, a `oneOf` of them.
 
-    The structs of a union must have the tag `kind`, by which a client tells them apart.
+    The structs of a union must have the tag `kind`, by which a client tells them apart. A tuple has the names
+    of such structs, which are also their tags.
     """
     if isinstance(answer, UnionType):
-        members = get_args(answer)
-        mapping = {each.__struct_config__.tag: schema_ref(each)["$ref"] for each in members}
-        return {
-            "oneOf": [schema_ref(each) for each in members],
-            "discriminator": {"propertyName": "kind", "mapping": mapping},
-        }
+        return _one_of({each.__struct_config__.tag: schema_ref(each) for each in get_args(answer)})
+    if isinstance(answer, tuple):
+        return _one_of({each: schema_ref(each) for each in answer})
     return {"$ref": REFERENCE.format(name=answer if isinstance(answer, str) else answer.__name__)}
+
+
+def _one_of(references: Mapping[str, dict[str, Any]]) -> dict[str, Any]:
+    mapping = {tag: each["$ref"] for tag, each in references.items()}
+    return {"oneOf": list(references.values()), "discriminator": {"propertyName": "kind", "mapping": mapping}}
 
 
 def request_body_schema(model: type[BaseModel]) -> dict[str, Any]:
@@ -197,7 +200,10 @@ def request_body_schema(model: type[BaseModel]) -> dict[str, Any]:
 
 
 def openapi_responses(
-    answer: type | UnionType | str, *refusals: int, code: int = 200, texts: Iterable[str] = ()
+    answer: type | UnionType | str | tuple[str, ...],
+    *refusals: int,
+    code: int = 200,
+    texts: Iterable[str] = (),
 ) -> dict[int | str, dict[str, Any]]:
     """Build a route's OpenAPI `responses`: the schema of `answer`, and a Status for each error code.
 

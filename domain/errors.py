@@ -113,6 +113,10 @@ class CorruptLog(GangerError):
         self.position = position
 
 
+class MissingStart(CorruptLog):
+    """Events that begin after position 1 were folded into an empty State. The log may be intact."""
+
+
 class PluginError(GangerError):
     """An enabled third-party filter plugin is not installed, cannot be loaded, or has failed."""
 

@@ -38,7 +38,7 @@ import msgspec
 from msgspec import UNSET
 
 from ganger.domain import events as ev
-from ganger.domain.errors import CorruptLog
+from ganger.domain.errors import CorruptLog, MissingStart
 from ganger.domain.handlers import bindings, claims, observed, other_objects
 from ganger.domain.handlers.manifest_fields import (
     begin_deletion,
@@ -106,7 +106,7 @@ def fold(state: State, events: Iterable[ev.Event]) -> State:
     # Each start of a program runs this loop for thousands of events, so it makes no call that it can avoid.
     for event in events:
         if event.position != state.position + 1:  # a missing or repeated event would give a wrong State
-            raise CorruptLog(f"follows position {state.position}", position=event.position)
+            raise _out_of_order(state, event)
         payload, at = event.payload, event.at
         if at == state.at:
             at = state.at  # one integer object for all records of a batch saves memory
@@ -127,6 +127,14 @@ def fold(state: State, events: Iterable[ev.Event]) -> State:
         state.position = event.position
         state.at = at
     return state
+
+
+def _out_of_order(state: State, event: ev.Event) -> CorruptLog:
+    fault = f"follows position {state.position}"
+    if state.position or event.position < 1:
+        return CorruptLog(fault, position=event.position)
+    advice = "If the log was pruned, begin with the State at its start, and not with an empty one"
+    return MissingStart(f"{fault}. {advice}", position=event.position)
 
 
 # Pods

@@ -10,6 +10,11 @@ Each name is imported when it is first used, since every `ganger` command import
 To read the code, start with `domain/`. docs/architecture.md leads to each part.
 """
 
+from ganger.domain.nodes.plugins.installed import set_plugin_loader as _set_plugin_loader
+from ganger.worker.load_plugins import load_installed_plugin as _load_installed_plugin
+
+_set_plugin_loader(_load_installed_plugin)  # here, so that every way into ganger finds the same plugins
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     __version__: str
@@ -34,6 +39,8 @@ if TYPE_CHECKING:
     from ganger.library.opened_cluster import OpenedCluster as OpenedCluster
     from ganger.library.opening import open as open  # noqa: A004 - as in `gzip.open`
     from ganger.library.opening import read_events as read_events
+    from ganger.library.state_views import NodeUsage as NodeUsage
+    from ganger.library.state_views import nodes_of as nodes_of
     from ganger.library.state_views import queue_of as queue_of
     from ganger.library.state_views import quorum_of as quorum_of
     from ganger.replay.result import ReplayResult as ReplayResult
@@ -41,15 +48,18 @@ if TYPE_CHECKING:
     from ganger.report.totals import Report as Report
     from ganger.reproduce.reproduce import Reproduction as Reproduction
     from ganger.whatif.answer import WhatIf as WhatIf
+    from ganger.whatif.configured_replay import ConfiguredReplay as ConfiguredReplay
     from ganger.why.answer.explanation import Explanation as Explanation
 
 _MODULES = {
     "Changes": "ganger.changes.items",
+    "ConfiguredReplay": "ganger.whatif.configured_replay",
     "Event": "ganger.domain.events",
     "Explanation": "ganger.why.answer.explanation",
     "GangerError": "ganger.domain.errors",
     "GroupQuorum": "ganger.interpreting.describing.effects",
     "LogPage": "ganger.history.log_pages",
+    "NodeUsage": "ganger.library.state_views",
     "OpenedCluster": "ganger.library.opened_cluster",
     "PeriodPage": "ganger.audit.all_periods.items",
     "QueuedEntity": "ganger.interpreting.describing.queue_listing",
@@ -68,6 +78,7 @@ _MODULES = {
     "decode_state": "ganger.domain.state.snapshots.codec",
     "encode_state": "ganger.domain.state.snapshots.codec",
     "fold": "ganger.domain.reducer",
+    "nodes_of": "ganger.library.state_views",
     "open": "ganger.library.opening",
     "queue_of": "ganger.library.state_views",
     "quorum_of": "ganger.library.state_views",

@@ -4,16 +4,17 @@ from typing import Any
 
 from fastapi import APIRouter, Request
 from fastapi.responses import Response
-from pydantic import Field, ValidationError, model_validator
+from pydantic import Field
 from starlette.concurrency import run_in_threadpool
 
 from ganger.api.access import PathRight, access_policy_of, user_access_of
 from ganger.api.bodies import MEDIA_TYPES, parse_object, read_body
 from ganger.api.concurrency_limits import concurrency_limits_of, has_disconnected
-from ganger.api.errors import bad_value_error, pydantic_error_to_bad_request
+from ganger.api.errors import bad_value_error
 from ganger.api.replies import json_reply
-from ganger.api.schemas import RequestBody, openapi_responses, request_body_schema
+from ganger.api.schemas import openapi_responses, request_body_schema
 from ganger.api.served_cluster import ExistingCluster
+from ganger.api.strict_body import StrictBody
 from ganger.api.url_parameters import AT_HELP, parse_moment
 from ganger.domain.errors import BadRequest
 from ganger.history.times.moments import parse_duration_us
@@ -34,19 +35,7 @@ MAX_PODS = 1_000_000
 """The most new Pods of the jobs of one request. About half as many can be checked before the deadline."""
 
 
-class _StrictBody(RequestBody, extra="forbid"):
-    @model_validator(mode="before")
-    @classmethod
-    def _keep_one_unknown_field(cls, given: Any) -> Any:
-        """Only the first error is reported, and pydantic needs a kilobyte for each."""
-        if not isinstance(given, dict):
-            return given
-        known = {*cls.model_fields, *(field.alias for field in cls.model_fields.values())}
-        first_unknown = next((name for name in given if name not in known), None)
-        return {name: value for name, value in given.items() if name in known or name == first_unknown}
-
-
-class ObjectToDelete(_StrictBody):
+class ObjectToDelete(StrictBody):
     """An object or a job to delete."""
 
     kind: str
@@ -54,14 +43,14 @@ class ObjectToDelete(_StrictBody):
     name: str
 
 
-class NodesToAdd(_StrictBody):
+class NodesToAdd(StrictBody):
     """`count` new nodes, which are copies of the node with the name `like`."""
 
     count: int
     like: str
 
 
-class WhatIfRequest(_StrictBody):
+class WhatIfRequest(StrictBody):
     """The changes to try, in the order `configuration`, `delete`, `apply`, `addNodes`, `cordon`, `drain`."""
 
     at: str | None = Field(None, description=AT_HELP)
@@ -98,7 +87,7 @@ async def what_if(request: Request, served: ExistingCluster) -> Response:
     body = await read_body(request)
     # The slot is its turn: a simulation would keep the turn of a body from writes for too long.
     async with concurrency_limits_of(request).questions.acquire(request):
-        question = _parse_request(await parse_object(request, body) or {})
+        question = WhatIfRequest.parse(await parse_object(request, body))
         return json_reply(await run_in_threadpool(_run_whatif, served.cluster, question, request))
 
 
@@ -146,14 +135,6 @@ def _run_whatif(cluster: ClusterView, question: WhatIfRequest, request: Request)
         unknown=results_for_unknown_job_kinds(question.apply, cluster.state),
         skipped=question.crds,
     )
-
-
-def _parse_request(document: dict[str, Any]) -> WhatIfRequest:
-    try:
-        return WhatIfRequest.model_validate(document)
-    except ValidationError as error:
-        first = error.errors()[0]
-        raise pydantic_error_to_bad_request(".".join(map(str, first["loc"])), first) from error
 
 
 def _parse_simulated_duration_us(text: str | None) -> int | None:

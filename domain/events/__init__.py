@@ -173,6 +173,9 @@ VERSIONS: dict[str, int] = dict.fromkeys(PAYLOADS, 1) | {
 }
 """The schema version that this program writes, by type. `upcasters` reads the earlier versions."""
 
+SCHEDULER_SUBJECT = "Scheduler"
+"""The subject of the configurations."""
+
 
 class Event(msgspec.Struct, frozen=True, gc=False):
     """A decoded event of the log: its position, the time when it was appended, and its payload.
@@ -235,7 +238,7 @@ def subjects_of_event(payload: Payload) -> tuple[str, ...]:
             lists = (ALL_ADVICE, DIFFERING_ADVICE) if payload.agreement == DIFFERS else (ALL_ADVICE,)
             return tuple(sorted({*lists, payload.entity, *(finding.group for finding in payload.groups)}))
         case SchedulerConfigured():
-            return ("Scheduler",)
+            return (SCHEDULER_SUBJECT,)
         case ClusterObserved() | NotWatched() | KindListed():
             return (CLUSTER,)
         case ObjectObserved() | ObjectGone():

@@ -1,4 +1,4 @@
-"""Makes the logs of this folder: six clusters in which a job does not start, each for another cause.
+"""Makes the logs of this folder: seven clusters in which a job does not start, each for another cause.
 
 `python -m examples.incidents.make [FOLDER]` writes them, here unless another folder is named. Time is
 virtual and uids are counted, so that the bytes are the same each time.
@@ -168,6 +168,18 @@ def ran_yesterday(day: Day) -> None:
     day.at("23:10")
 
 
+def scattered(day: Day) -> None:
+    """Small jobs are spread over all nodes, so a gang that needs whole nodes waits until they end."""
+    day.at("08:00").apply(*(node(f"a100-{number}", cpu=96, memory="1024Gi", gpu=8) for number in (1, 2, 3)))
+    for number in (1, 2, 3):
+        day.at(f"09:{number}0").apply(
+            pod(f"sweep-{number}", namespace="speech", cpu=8, gpu=2, seconds=4 * HOUR)
+        )
+    day.at("10:12").apply(*gang("pretrain", 2, of=2, namespace="research", cpu=64, gpu=8, seconds=2 * HOUR))
+    day.at("10:30").apply(pod("segment", namespace="vision", cpu=16, gpu=4, seconds=HOUR))
+    day.at("11:00")
+
+
 INCIDENTS: Mapping[str, Callable[[Day], None]] = {
     "too-few-gpus": too_few_gpus,
     "full-rack": full_rack,
@@ -175,6 +187,7 @@ INCIDENTS: Mapping[str, Callable[[Day], None]] = {
     "forgotten-gate": forgotten_gate,
     "slow-to-end": slow_to_end,
     "ran-yesterday": ran_yesterday,
+    "scattered": scattered,
 }
 """What happened, by the name of the file and of the cluster in it."""
 

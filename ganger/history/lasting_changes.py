@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.events import Event, NotWatched, SchedulerConfigured
+from ganger.domain.events import SCHEDULER_SUBJECT, Event, NotWatched, SchedulerConfigured
 from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube import kinds
 from ganger.domain.kube.phrase import Ref
@@ -189,7 +189,7 @@ def _gang_versions(week: RecentVersions, prefix: str) -> Iterator[Version]:
 
 def _configurations(week: RecentVersions) -> Iterator[Version]:
     """Yield the scheduler's configurations. Only a simulated cluster has one before the first is logged."""
-    logged = week.log.history("Scheduler", until=week.until)
+    logged = week.log.history(SCHEDULER_SUBJECT, until=week.until)
     events = [EVENT_READER.decode_event(each.type, each.line) for each in logged]
     if events and events[0].position > 1 and week.state.observed is None:
         events.insert(0, Event(0, 0, SchedulerConfigured()))

@@ -36,7 +36,7 @@ lazy from ganger.audit.story.items import StoryPage
 lazy from ganger.changes.items import Changes
 lazy from ganger.history.log_pages import LogPage
 lazy from ganger.questions.history_question import HistoryQuestion
-lazy from ganger.questions.replaying import require_log, start_replay
+lazy from ganger.questions.replaying import replay_under, require_log, start_replay
 lazy from ganger.questions.requested_changes import (
     RequestedChanges,
     WhatIfOptions,
@@ -50,6 +50,7 @@ lazy from ganger.replay.steps import Step
 lazy from ganger.report.totals import GroupBy, Report, grouping_error_message
 lazy from ganger.reproduce.reproduce import Reproduction
 lazy from ganger.whatif.answer import WhatIf
+lazy from ganger.whatif.configured_replay import ConfiguredReplay
 lazy from ganger.whatif.deleted_jobs import parse_kind_to_delete
 lazy from ganger.whatif.whatif import DEADLINE_S
 lazy from ganger.why.answer.explanation import LEVELS, Explanation
@@ -319,11 +320,34 @@ class ClusterQuestions(NamesRightForm, ABC):
                 target, at=to_moment_argument(at, "at"), redact=redact, deadline=deadline
             )
 
-    def replay(self, *, against_current: bool = False, until: When | None = None) -> ReplayResult:
-        """Recompute each logged scheduling decision. The result is `same`, or has the first `divergence`."""
+    @overload
+    def replay(self, *, against_current: bool = False, until: When | None = None) -> ReplayResult: ...
+
+    @overload
+    def replay(
+        self, *, configuration: ManifestSource, since: When | None = None, until: When | None = None
+    ) -> ConfiguredReplay: ...
+
+    def replay(
+        self,
+        *,
+        against_current: bool = False,
+        configuration: ManifestSource | None = None,
+        since: When | None = None,
+        until: When | None = None,
+    ) -> ReplayResult | ConfiguredReplay:
+        """Recompute each logged scheduling decision. The result is `same`, or has the first `divergence`.
+
+        With a `configuration`, which applies from `since` on, it has the first `difference` that this makes.
+        """
         from ganger.replay.replay import replay
 
+        if configuration is None and since is not None:
+            raise CannotDo(f"since: {since!r} needs a configuration")
         with self._locked_backend() as questions:
+            if configuration is not None:
+                config = read_configuration(to_manifest_inputs(configuration, "configuration")[0])
+                return replay_under(questions.cluster, config, _parse_period(since, until))
             require_log(questions.cluster)
             log = questions.cluster.log
             end = parse_moment_option(questions.cluster, to_moment_argument(until, "until"), "until")

@@ -14,7 +14,7 @@ _FORMS: Final = {
     "dataframe|df|pandas|csv": "cluster.report(by='job').rows() returns the rows for pandas.DataFrame",
     "at|snapshot": (
         "cluster.why(NAME, at=POSITION) asks about the past, and "
-        "ganger.fold(ganger.State(), cluster.events[:POSITION]) returns an earlier State"
+        "for a cluster from ganger.open, cluster.state_at(POSITION) returns an earlier State"
     ),
     "head|tail|filter|log": _EVENTS,
     "add|create|submit": (

@@ -10,10 +10,12 @@ from ganger.domain.errors import NotFound
 from ganger.domain.events import Event
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
-from ganger.library.arguments import silence_cli_output
+from ganger.library.arguments import When, silence_cli_output, to_moment_argument
 from ganger.library.cluster_questions import ClusterQuestions
+from ganger.library.event_reader import EventReader
 from ganger.library.habits import EventList, NotASequence
 from ganger.questions.errors import CannotDo
+from ganger.questions.moments import parse_moment_option
 from ganger.questions.named_objects import Purpose, resolve_name
 from ganger.questions.settings import Settings
 from ganger.questions.source import CachedSource, open_source
@@ -46,15 +48,42 @@ class OpenedCluster(ClusterQuestions, NotASequence):
 
     @property
     def events(self) -> list[Event]:
-        """Read the events that the log still has, oldest first."""
-        with silence_cli_output(), self._open_for_question() as cluster:
+        """Read the events that the log still has, oldest first. `events_after` needs less memory."""
+        with self._open_quietly() as cluster:
             return EventList(cluster.read_all_events())
 
     @property
     def state(self) -> State:
         """Return a copy of the newest State, so that `fold` on it changes no answer."""
-        with silence_cli_output(), self._open_for_question() as cluster:
+        with self._open_quietly() as cluster:
             return copy_state(cluster.state)
+
+    @property
+    def start(self) -> int:
+        """The position after which the log begins: 0, unless it was pruned or is a part of a log."""
+        with self._open_quietly() as cluster:
+            return cluster.log.position_before_start()
+
+    def state_at(self, moment: When) -> State:
+        """Return the State at a position, a time or an age. `state_at(cluster.start)` is the oldest one."""
+        with self._open_quietly() as cluster:
+            if not isinstance(moment, int):
+                resolved = parse_moment_option(cluster, to_moment_argument(moment, "moment"), "moment")
+                assert resolved is not None
+                moment = resolved.position
+            return cluster.state_at(moment)
+
+    def events_after(self, place: int | str) -> EventReader:
+        """Iterate over the events after a position, or after the `cursor` of an earlier iterator.
+
+        Raises GangerError if some of them were pruned. A cursor also raises if the store went back behind it.
+        """
+        return EventReader(self._open_quietly, place)
+
+    @contextmanager
+    def _open_quietly(self) -> Iterator[ClusterView]:
+        with silence_cli_output(), self._open_for_question() as cluster:
+            yield cluster
 
     @contextmanager
     def _open_for_question(self) -> Iterator[ClusterView]:
@@ -84,7 +113,7 @@ class OpenedCluster(ClusterQuestions, NotASequence):
 
     def _is_in_namespace(self, target: NameQuery, word: str) -> bool:
         """Return True if `word` is the namespace of the named job, so that no file needs a second read."""
-        with silence_cli_output(), self._open_for_question() as cluster:
+        with self._open_quietly() as cluster:
             try:
                 return resolve_name(cluster, target, Purpose.WHY).ref.namespace == word
             except NotFound:

@@ -7,7 +7,6 @@ from pathlib import Path
 
 from ganger.domain.events import Event
 from ganger.domain.events.upcasters import EVENT_READER
-from ganger.domain.nodes.plugins.installed import set_plugin_loader
 from ganger.library.arguments import StrPath, silence_cli_output
 from ganger.library.opened_cluster import OpenedCluster
 from ganger.questions.errors import CannotDo
@@ -21,7 +20,6 @@ from ganger.questions.settings import (
 )
 from ganger.replay.sources import ArchivedLog
 from ganger.store.location import is_store_location
-from ganger.worker.load_plugins import load_installed_plugin
 lazy from ganger.sources.api_server.opening import resolve_cluster_access
 
 
@@ -41,7 +39,6 @@ def open(  # noqa: A001 - as in `gzip.open`
     `context` and `kubeconfig` name a running cluster, as for kubectl. Names are looked for in `namespace`
     first. `kinds` are the files of `--kinds`. Raises GangerError, with the message of the command.
     """
-    set_plugin_loader(load_installed_plugin)
     with silence_cli_output():
         settings = _settings_for_source(source, cluster, context, kubeconfig)
         if kinds is not None:
@@ -81,7 +78,6 @@ def _settings_for_source(
 
 def read_events(path: StrPath) -> list[Event]:
     """Return all events of an exported log, oldest first, for `fold` and `apply`. Raises GangerError."""
-    set_plugin_loader(load_installed_plugin)  # `decide` needs the plugins that the log's configuration names
     log = ArchivedLog(path)
     with silence_cli_output():
         if log.beginning() is not None:

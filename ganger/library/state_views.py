@@ -1,11 +1,34 @@
 """Read-only views of a State, for users. The State's own fields can change in any release."""
 
+from typing import NamedTuple
+
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.wording import nearest_name
 from ganger.domain.objects import COMPOSITE, POD_GROUP, Group
 from ganger.domain.state.state import State
 from ganger.interpreting.describing.effects import GroupQuorum, read_quorum
 from ganger.interpreting.describing.queue_listing import QueuedEntity, list_queue
+
+
+class NodeUsage(NamedTuple):
+    """A node and the requests of its Pods. Amounts are in base units: millicores, bytes and counts."""
+
+    name: str
+    labels: dict[str, str]
+    allocatable: dict[str, int]
+    requested: dict[str, int]
+
+
+def nodes_of(state: State) -> tuple[NodeUsage, ...]:
+    """Return the nodes, by name."""
+    _require_state(state)
+    return tuple(_usage_of(state, name) for name in state.nodes.names())
+
+
+def _usage_of(state: State, name: str) -> NodeUsage:
+    facts = state.nodes.facts(name)
+    allocatable = {resource: int(amount) for resource, amount in facts.allocatable.items()}
+    return NodeUsage(name, dict(facts.labels), allocatable, state.nodes.used(name))
 
 
 def queue_of(state: State, now: int | None = None) -> tuple[QueuedEntity, ...]:

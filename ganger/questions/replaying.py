@@ -5,9 +5,9 @@ from collections.abc import Iterator
 from ganger.history.excerpt import Excerpt
 from ganger.history.selection import EventSelection, parse_period
 from ganger.questions.errors import CannotDo
-from ganger.questions.moments import parse_moment_option, resolve_local_time
+from ganger.questions.moments import parse_moment_option, parse_time_option, resolve_local_time
 from ganger.questions.named_objects import resolve_history_target
-from ganger.questions.notes import print_note
+from ganger.questions.notes import print_note, progress_bar
 from ganger.questions.targets import NameQuery, PeriodQuery
 from ganger.replay.replay import Replay
 from ganger.replay.sources import StoredLog
@@ -15,6 +15,14 @@ from ganger.replay.steps import MODEL_NOTE, Family, Step, replay_steps
 from ganger.store.snapshots import Snapshots
 from ganger.worker.cluster_view import ClusterView
 from ganger.worker.listed_cluster import ListedCluster
+lazy from ganger.questions.manifest_files import Manifests, add_location_to_errors
+lazy from ganger.whatif.configured_replay import (
+    ConfiguredReplay,
+    moment_before_period,
+    replay_with_configuration,
+)
+lazy from ganger.worker.batch import RequestOutcome
+lazy from ganger.worker.cluster import Cluster
 
 
 def require_log(cluster: ClusterView) -> None:
@@ -44,3 +52,24 @@ def start_replay(
         print_note(MODEL_NOTE)
     replay = Replay(StoredLog(cluster.log), snapshots=snapshots, against_current=against_current, until=end)
     return replay, replay_steps(replay, cluster.log, after=after, family=family)
+
+
+def replay_under(cluster: ClusterView, config: Manifests, period: PeriodQuery) -> ConfiguredReplay:
+    """Return the first decision of a period that a configuration changes. Shows progress on a terminal."""
+    require_log(cluster)
+    since = resolve_local_time(cluster, period.since, "--since")
+    first = parse_moment_option(cluster, since, "--since", may_precede=True)
+    last = parse_time_option(cluster, period.until, "--until")
+
+    def configure(fork: Cluster) -> list[RequestOutcome]:
+        with add_location_to_errors(config):
+            return [fork.configure(config[0])]
+
+    with progress_bar("replaying") as bar:
+        return replay_with_configuration(
+            cluster,
+            configure,
+            after=moment_before_period(cluster, since, first),
+            until=last,
+            on_progress=lambda position: bar(position, cluster.position),
+        )

@@ -7,7 +7,9 @@ from ganger.replay.divergence import Divergence
 from ganger.replay.snapshot_checker import BadSnapshot
 
 
-class ReplayResult(JsonFields, msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+class ReplayResult(
+    JsonFields, msgspec.Struct, frozen=True, kw_only=True, rename="camel", tag=True, tag_field="kind"
+):
     """What a replay found."""
 
     same: bool

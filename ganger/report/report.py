@@ -107,7 +107,7 @@ def build_report(
         idle_gpu_time_while_jobs_wait(projection.capacity, projection.jobs, shown, (begin, end)),
     )
     down = by_health[NodeHealth.NOT_READY], by_health[NodeHealth.CORDONED]
-    hours = GpuHours(*map(_to_gpu_hours, (by_health.total(), total.used, idle, before_start, lost, *down)))
+    hours = GpuHours(*map(to_gpu_hours, (by_health.total(), total.used, idle, before_start, lost, *down)))
     notes = [*_window_coverage_notes(projection, since, until, older), *projection.notes]
     notes += _inexact_gpu_hours_notes((job for job in shown if first <= job.created < last), unknown)
     if without_past and (by == "job" or total.without_past or before_unknown_start):
@@ -168,7 +168,7 @@ def _stops_in_window(jobs: Iterable[JobRow], first: int, last: int, now: int) ->
             cause.value,
             stops[cause],
             stopped_jobs[cause],
-            _to_gpu_hours(lost[cause]),
+            to_gpu_hours(lost[cause]),
             at_least=cause in bounded or cause in undated,
             undated=undated[cause],
         )
@@ -228,9 +228,9 @@ class _JobGroupTotals:
         if waits := sorted(self.waits):
             figures = sum(waits) // len(waits), percentile(waits, 50), percentile(waits, 95), waits[-1]
             seconds = WaitFigures(*[(each + 500) // 1000 / 1000 for each in figures])
-        parts = WaitHours(_to_hours(self.queue), _to_hours(self.scheduling), _to_hours(self.startup))
+        parts = WaitHours(to_hours(self.queue), to_hours(self.scheduling), to_hours(self.startup))
         group = ReportGroup(
-            name, len(waits), self.not_started, self.preemptions, _to_gpu_hours(self.used), seconds, parts
+            name, len(waits), self.not_started, self.preemptions, to_gpu_hours(self.used), seconds, parts
         )
         if self.without_past:
             group = replace(group, at_least=True)
@@ -243,7 +243,7 @@ class _JobGroupTotals:
             group,
             stops=by_cause.total(),
             stops_by_cause=dict(by_cause.most_common()),
-            wait_after_stops_hours=_to_hours(self.after_stops),
+            wait_after_stops_hours=to_hours(self.after_stops),
         )
 
 
@@ -274,7 +274,7 @@ def _report_groups_by_model(
 ) -> tuple[ReportGroup, ...]:
     """Return a report row for each GPU model, including models that no job used."""
     groups = _sorted_report_groups({name: sums[name] for name in {*sums, *offered}}, "model", ())
-    return tuple(replace(each, allocatable_gpu_hours=_to_gpu_hours(offered[each.name])) for each in groups)
+    return tuple(replace(each, allocatable_gpu_hours=to_gpu_hours(offered[each.name])) for each in groups)
 
 
 def _with_job_columns(group: ReportGroup, job: JobRow) -> ReportGroup:
@@ -325,10 +325,10 @@ def _inexact_gpu_hours_notes(jobs: Iterable[JobRow], unknown: Collection[str]) -
         yield guessed_gpu_shares_note(unknown)
 
 
-def _to_gpu_hours(gpu_time: int) -> float:
-    return _to_hours(gpu_time // CARD)
+def to_gpu_hours(gpu_time: int) -> float:
+    return to_hours(gpu_time // CARD)
 
 
-def _to_hours(microseconds: int) -> float:
+def to_hours(microseconds: int) -> float:
     """Convert microseconds to hours, rounded to six decimals."""
     return (microseconds + 1800) // 3600 / 1_000_000

@@ -61,6 +61,10 @@ class JobDifference(WhatIfPart, frozen=True, kw_only=True):
     start_shift_us: int | None = None
     """How much later the job starts with the change, in microseconds; negative if it starts earlier.
     For a job that runs already, it is that of its first new Pod. None unless it starts in both forks."""
+    misses_start: bool = False
+    """Whether the job starts only without the change, or comes with the change and does not start."""
+    added_stops: int = 0
+    """How much more often the job is stopped with the change; negative if less often."""
     superseded: str | UnsetType = UNSET
     """If a later job has taken its name: when that was created, in RFC 3339."""
 
@@ -93,6 +97,7 @@ def summarize_effects_by_job(
         starts = without.start_of(key), changed.start_of(key)
         shift = _start_shift_us(starts, (_first_binding(before), _first_binding(after)))
         effects = tuple(_effects_on_job(before, after, shift or 0, placed=len(new), lost=lost[job]))
+        is_new_and_waits = not before and _unbound_pod_count(after) > 0 and _first_binding(after) is None
         yield JobDifference(
             job=job,
             effect=next((each for each in _MAIN_EFFECTS if each in effects), "differs"),
@@ -105,6 +110,8 @@ def summarize_effects_by_job(
             waiting=_unbound_pod_count(after),
             because=None if job in failed else because.get(job),
             start_shift_us=shift,
+            misses_start=starts[1] is None and (starts[0] is not None or is_new_and_waits),
+            added_stops=changed.count_stops(key) - without.count_stops(key),
             superseded=key.superseded or UNSET,
         )
 

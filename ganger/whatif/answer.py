@@ -13,6 +13,7 @@ from ganger.whatif.forking.outcomes import UnjudgedStart, WhatIfPart
 from ganger.whatif.gangs_below_minimum import BelowMinimum
 from ganger.whatif.gated_gangs import HeldOutcome
 from ganger.whatif.kueue_admissions import WorkloadOutcome
+from ganger.whatif.namespace_totals import NamespaceTotals
 from ganger.whatif.still_waiting import StillWaiting, WaitingForCause
 from ganger.whatif.submitted_jobs import DryRun, SubmittedJob
 
@@ -96,6 +97,8 @@ class WhatIf(WhatIfPart, frozen=True, kw_only=True):
     """The Jobs that fail by the loss of their Pods, and the preempted Pods that have no owner."""
     compared_jobs: int = 0
     """`compared`, counted in jobs."""
+    namespaces: tuple[NamespaceTotals, ...] | UnsetType = UNSET
+    """The namespaces whose jobs wait or are stopped up to `until`. Only for a change in the past."""
     waiting_by_cause: tuple[WaitingForCause, ...] = ()
     """All jobs that wait in both forks. Without `--all-waiting`, 20 different jobs are examined."""
     drain: DrainOutcome | None = None

@@ -8,29 +8,25 @@ also stops if its client leaves, unless the copy is to be saved.
 
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from itertools import count
 from typing import Any, Final
 
 from msgspec import UNSET
 from msgspec.structs import replace
 
 from ganger.advising.not_judged import ASSUMED_VICTIMS, may_choose_other_victims
-from ganger.domain.errors import BadRequest, Expired
-from ganger.domain.kube.kinds import NAMESPACE, NODE
+from ganger.domain.errors import BadRequest
+from ganger.domain.kube.kinds import NAMESPACE
 from ganger.domain.kube.times import rfc3339, rfc3339_micro
 from ganger.domain.state.state import State
-from ganger.exporting.log_window import batch_boundary_after
 from ganger.history.gaps import describe_gaps_at
 from ganger.history.times import moments
-from ganger.history.times.present import present_time
 from ganger.interpreting.admission.configuration.write import CONFIGURATION
 from ganger.interpreting.describing.figures.references import LogMoment
 from ganger.interpreting.findings.repeats import mark_repeats
 from ganger.interpreting.workloads.read_scope import describe_plugins_on_pseudonyms, lacks_other_namespaces
-from ganger.store.chain import LogHead
 from ganger.store.errors import StreamNotEmpty
 from ganger.store.log_reader import LogReader
-from ganger.store.skipped_damage import left_out_if_unreadable, skipped_events, skipping_damage
+from ganger.store.skipped_damage import skipped_events, skipping_damage
 from ganger.whatif.affected_jobs import (
     OutcomeDifference,
     jobs_ended_for_good,
@@ -40,25 +36,21 @@ from ganger.whatif.affected_jobs import (
 from ganger.whatif.answer import ChangedObject, WhatIf, mark_uncertain_starts_unknown
 from ganger.whatif.applied_gangs import doubts_by_namespace
 from ganger.whatif.blocked_runs import runs_blocked_by_change
-from ganger.whatif.drain import Drain, evictions_by_new_taints
+from ganger.whatif.changed_forks import fork_twice, react_to_change
 from ganger.whatif.forking.fork_jobs import RunKey, fold_jobs
-from ganger.whatif.forking.fork_policies import apply_policies
-from ganger.whatif.forking.forks import Fork, create_forks, save_fork
+from ganger.whatif.forking.forks import Fork, save_fork
 from ganger.whatif.forking.outcomes import ForkOutcomes
-from ganger.whatif.forking.scheduler_rules import confine_pods_to_node_pools
 from ganger.whatif.gangs_below_minimum import (
-    count_succeeded_members,
     gangs_dropped_below_minimum,
 )
 from ganger.whatif.gated_gangs import gated_gang_outcomes
-from ganger.whatif.kueue_admissions import ASSUMED_LATER_ADMISSIONS, AdmissionComparison
-from ganger.whatif.new_objects import admit_new_objects
+from ganger.whatif.kueue_admissions import ASSUMED_LATER_ADMISSIONS
+from ganger.whatif.namespace_totals import totals_by_namespace
 from ganger.whatif.node_changes import NO_NODE_CHANGES, NodeChanges
 from ganger.whatif.refusals_in_namespace import NamespaceRefusals
 from ganger.whatif.simulation import Simulation
 from ganger.whatif.source_doubts import find_unserved_objects, with_source_doubt
 from ganger.whatif.still_waiting import WaitingJobs, jobs_still_without_pods
-from ganger.whatif.submissions import Submission, resubmit_blocked_jobs, submit_changed_jobs
 from ganger.whatif.submitted_jobs import NOT_ASKED, DryRun, SubmittedJob
 from ganger.whatif.submitted_results import (
     add_remedies_to_blocked_jobs,
@@ -122,26 +114,17 @@ def whatif(
 
     if save is not None:
         _validate_new_stream_name(parent, save)
-    moment = _moment_of_fork(parent, head := parent.log.head(), at)
-    without, changed = forks = create_forks(parent, moment, 2, head=head.position)
-    for fork in forks:
-        count_succeeded_members(fork)
+    moment, head, forks = fork_twice(parent, at)
+    without, changed = forks
     results = [ForkOutcomes(fork) for fork in forks]
     folds = [each.jobs for each in results]
     start, outcomes = without.clock.now(), list(change(changed.cluster))
     of_nodes, daemons = nodes.apply_to_cluster(changed.cluster)
     outcomes += of_nodes
     refusals = NamespaceRefusals(without, changed, _namespaces_of(outcomes, unknown))
-    confine_pods_to_node_pools(forks, nodes.drain)  # before the drain copies its Pods
-    drain = Drain(changed, without.state, set(nodes.drain))
-    submissions, released, kueue = _simulate_controllers(
-        forks, outcomes, dry_run, pod_dry_run, is_past_deadline
+    drain, submissions, released, kueue, evictions = react_to_change(
+        forks, outcomes, is_past_deadline, drained=nodes.drain, dry_run=dry_run, pod_dry_run=pod_dry_run
     )
-    confine_pods_to_node_pools([changed], ())
-    edited = {outcome.key for outcome in outcomes if outcome.kind is NODE} & changed.state.node_records.keys()
-    evictions = tuple(evictions_by_new_taints(without.state, changed.state, sorted(edited)))
-    is_configured = any(outcome.kind is CONFIGURATION for outcome in outcomes)
-    apply_policies(forks, nodes.drain, configured=changed if is_configured else None)
     until = None if span_us is None else start + span_us
 
     complete, recorded, damage = Simulation(parent, forks, drain, is_past_deadline).run(head, until)
@@ -187,6 +170,7 @@ def whatif(
         jobs=tuple(summarize_effects_by_job(differences, folds, evicted, waiting, ended)),
         ended_for_good=tuple(sorted(set(ended.values()))),
         compared_jobs=len({job for entity in compared for job in jobs_of(entity, folds)}),
+        namespaces=UNSET if recorded is None else tuple(totals_by_namespace(folds, without.clock.now())),
         waiting_by_cause=tuple(waiting.group_by_cause(unaffected, job_of)),
         drain=drained,
         not_watched=(without.state.observed is not None and describe_gaps_at(parent, start)) or UNSET,
@@ -228,34 +212,6 @@ def _namespaces_of(outcomes: Iterable[RequestOutcome], unknown: Iterable[Submitt
     return applied | {job.namespace for job in unknown}
 
 
-def _simulate_controllers(
-    forks: Sequence[Fork],
-    outcomes: Sequence[RequestOutcome],
-    dry_run: DryRun,
-    pod_dry_run: PodDryRun | None,
-    late: Callable[[], bool],
-) -> tuple[list[Submission], list[Submission], AdmissionComparison | None]:
-    """Let the API server, Kueue and the controllers of jobs react to the change.
-
-    Returns the submitted jobs, the older jobs that tried again to create Pods, and Kueue's decisions.
-    """
-    without, changed = forks
-    turns = count()
-
-    def may_submit() -> bool:
-        """Return whether there is time for one more job. The first job is always checked."""
-        return next(turns) == 0 or not late()
-
-    single_pods = admit_new_objects(without, changed, outcomes, dry_run.accepted, may_submit)
-    kueue = None
-    if AdmissionComparison.is_kueue_involved(changed, outcomes):
-        kueue = AdmissionComparison(without, changed, outcomes, pod_dry_run)
-    queued = kueue.evict_and_admit(may_submit) if kueue else {}
-    released = list(resubmit_blocked_jobs(without, changed, outcomes, queued, late))
-    jobs = submit_changed_jobs(without, changed, outcomes, queued, pod_dry_run, may_submit)
-    return [*jobs, *single_pods], released, kueue
-
-
 def _assumptions(
     outcomes: Sequence[RequestOutcome],
     differences: Sequence[OutcomeDifference],
@@ -263,12 +219,20 @@ def _assumptions(
     *,
     has_later_admissions: bool,
 ) -> Iterator[str]:
-    yield from (note for each in outcomes if each.kind is CONFIGURATION for note in each.warnings)
+    yield from assumptions_about_configuration(outcomes, forks[1])
     if _has_uncertain_victims(differences, forks):
         yield ASSUMED_VICTIMS
     if has_later_admissions:
         yield ASSUMED_LATER_ADMISSIONS
     yield from _replaced_change_sentences(outcomes, forks[1].requests.first_edits)
+
+
+def assumptions_about_configuration(outcomes: Sequence[RequestOutcome], changed: Fork) -> Iterator[str]:
+    """Yield what a simulation has ignored of a given configuration, and when the log has replaced it."""
+    for outcome in (each for each in outcomes if each.kind is CONFIGURATION):
+        yield from outcome.warnings
+        if (replaced := changed.requests.first_configuration) is not None:
+            yield f"The log configures the scheduler at {rfc3339(replaced)}, which ends this configuration"
 
 
 def _replaced_change_sentences(outcomes: Iterable[RequestOutcome], edits: Mapping[str, int]) -> Iterator[str]:
@@ -299,15 +263,6 @@ def _has_unread_namespaces(state: State) -> bool:
     is_made_up = not any(each.created_us for each in listed.values())
     is_alone = listed.keys() == {pod.namespace for pod in state.pods.values()}
     return lacks_other_namespaces(state, for_certain=is_made_up and is_alone)
-
-
-def _moment_of_fork(parent: ClusterView, head: LogHead, at: moments.Moment | None) -> moments.Moment:
-    moment = at or moments.Moment(head.position, max(present_time(parent), head.at))
-    if moment.position > head.position:
-        raise Expired(f"position {moment.position} is in the future: the log ends at {head.position}")
-    with left_out_if_unreadable():
-        return moment._replace(position=batch_boundary_after(parent.log, moment.position))
-    return moment
 
 
 def strip_version_fields(manifests: Iterable[Mapping[str, Any]]) -> list[dict[str, Any]]:

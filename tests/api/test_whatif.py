@@ -149,3 +149,21 @@ def test_whatif_stops_submitting_jobs(full: Api, monkeypatch: pytest.MonkeyPatch
     assert [(job["starts"], "deadline" in job["notJudged"]) for job in answer["submitted"]] == [
         (None, True)
     ] * 3
+
+
+def test_replay_route_takes_a_configuration(api: Api) -> None:
+    api.post(NODES, node("n1", gpu=8), node("n2", gpu=8))
+    for name in ("first", "second"):
+        api.post(PODS, pod(name, cpu="1", gpu=1))
+        api.settle()
+    kind = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
+
+    def replay(query: str = "", **body: Any) -> Any:
+        return api.client.post(f"{GANGER_V1}/replay{query}", json=body)
+
+    packing = kind | {"ganger": {"policy": "gpu"}}
+    assert replay(configuration=kind).json()["same"]
+    assert replay(configuration=packing).json()["difference"]["with"]["binds"] == {"default/second": "n1"}
+    assert replay("?since=10", configuration=packing).json()["same"]
+    refused = replay("?since=3"), replay(config=kind), replay(configuration=kind | {"profiles": 1})
+    assert [each.status_code // 100 for each in refused] == [4, 4, 4]

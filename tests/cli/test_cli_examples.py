@@ -50,8 +50,9 @@ CAUSES = {
     "forgotten-gate": ["finetune-1", "quota.example.com/approved"],
     "slow-to-end": ["batch/backfill-1", "2026-03-02T11:12:00Z"],
     "ran-yesterday": ["n2", "pool=serving", "mei"],
+    "scattered": ["nvidia.com/gpu", "sweep-2"],
 }
-"""By incident, what the answer has to name: resource and nodes, rack, leaf, gate, victim, change."""
+"""By incident, what the answer has to name: resource and nodes, rack, leaf, gate, victim, change, job."""
 
 
 @pytest.fixture(scope="module")

@@ -51,7 +51,7 @@ def test_the_commands_succeed_and_the_regression_test_of_the_page_passes(tmp_pat
     (tmp_path / "test_incident.py").write_text(example)
     commands = re.findall(r"^    \$ (.*)", PAGE.read_text(), re.MULTILINE)
     commands = [
-        f"{each} || test $? = 1" if re.match("ganger (why|whatif|diff) ", each) else each
+        f"{each} || test $? = 1" if re.match("ganger (why|whatif|diff|replay .* --config) ", each) else each
         for each in commands
         if each != DAMAGED
     ]

@@ -30,7 +30,7 @@ def log():
         (lambda log: log.gangs(), AttributeError, "cluster.state.groups"),
         (lambda log: log.explain("llama"), AttributeError, "cluster.why(NAME)"),
         (lambda log: log.to_dataframe(), AttributeError, ".rows()"),
-        (lambda log: log.state_at(10), AttributeError, "ganger.fold("),
+        (lambda log: log.snapshot(10), AttributeError, "cluster.state_at("),
         (lambda log: log.audit(), AttributeError, "rejections, replay"),
         (lambda _: ganger.load("log.jsonl"), AttributeError, "ganger.open(PATH)"),
         (lambda _: MemoryCluster().add_node("n1"), AttributeError, "cluster.apply([node("),

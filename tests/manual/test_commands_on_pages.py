@@ -70,7 +70,7 @@ def expected_exit_code(command, shown):
         return int(
             any(not effect.endswith("if submitted again") for effect in re.findall(" effect: .*", shown))
         )
-    ends_with_question = re.search(r"ganger (why|whatif|diff) [^|;&]*$", command)
+    ends_with_question = re.search(r"ganger (why|whatif|diff|replay \S+ --config) [^|;&]*$", command)
     return 1 if ends_with_question and " is Scheduled" not in shown else 0
 
 

@@ -26,10 +26,13 @@ from ganger.questions.requested_changes import (
 )
 from ganger.questions.settings import Settings
 from ganger.questions.targets import NamedObject, parse_named_targets
+from ganger.whatif.answer import WhatIf
 from ganger.whatif.deleted_jobs import parse_kind_to_delete
+from ganger.whatif.harm_gate import harms_beyond, is_verdict_certain
 from ganger.whatif.overall_result import would_all_jobs_start
 from ganger.whatif.whatif import DEADLINE_S
 lazy from ganger.cli.text.whatif import NO_JOB_MESSAGE, render_whatif
+lazy from ganger.cli.text.whatif_totals import describe_gate
 
 
 def _validate_duration_option(
@@ -73,6 +76,12 @@ def _validate_duration_option(
     help="Exit with 0 if all submitted jobs would start, 1 if one would not, 2 if ganger cannot tell.",
 )
 @click.option(
+    "--max-delay",
+    metavar="SPAN",
+    callback=_validate_duration_option,
+    help="Exit with 1 only if a job would start more than SPAN later, not start, or be stopped more often.",
+)
+@click.option(
     "--dry-run",
     type=click.Choice(["none", "server"]),
     default="none",
@@ -112,6 +121,7 @@ def command(
     like: tuple[str, ...],
     all_waiting: bool,
     require_start: bool,
+    max_delay: str | None,
     dry_run: str,
     namespace: str,
     span: str | None,
@@ -128,10 +138,13 @@ def command(
 
     Exit code 0: no job is affected; 1: a job is affected; 2: no affected job was found before the deadline,
     or before damage in the log, or ganger cannot tell. With --require-start, 0: all submitted jobs would
-    start; 1: a job would not start; 2: ganger cannot tell, or found no job.
+    start; 1: a job would not start; 2: ganger cannot tell, or found no job. With --max-delay, 0: no job is
+    harmed that much; 1: a job is; 2: the simulation was cut short, or ganger cannot tell.
     """
     if save is not None and server is None and settings.observed is not None:
         raise click.UsageError("--save needs a cluster of the store: use `ganger log import` first")
+    if require_start and max_delay is not None:
+        raise click.UsageError("give either --require-start or --max-delay, which also tests submitted jobs")
     changes = RequestedChanges(
         nodes=parse_node_changes(add_nodes, like, cordon, drain),
         namespace=namespace,
@@ -163,11 +176,25 @@ def command(
         print_note(f"Saved as cluster {save}. Try: `{hint_command('why -A', cluster=save)}`")
     if require_start:
         return {True: 0, False: 1, None: 2}[would_all_jobs_start(result.submitted)]
+    if max_delay is not None:
+        return _report_gate(result, max_delay)
     if result.cannot_tell:
         return 2
     if not result.same:
         return 1
     return 0 if result.complete and not result.next_runs_cut_off else 2
+
+
+def _report_gate(result: WhatIf, max_delay: str) -> int:
+    """Print the verdict of `--max-delay`, and return the exit code."""
+    # In a simulation that was cut short, a job may only seem not to start.
+    harms = harms_beyond(result, parse_duration_us(max_delay)) if result.complete else []
+    is_certain = is_verdict_certain(result)
+    for sentence in describe_gate(harms, max_delay, is_certain=is_certain):
+        print_note(sentence)
+    if harms:
+        return 1
+    return 0 if is_certain else 2
 
 
 def _manifests_to_apply(settings: Settings, files: tuple[str, ...], *, recursive: bool) -> Manifests:

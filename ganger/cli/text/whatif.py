@@ -18,8 +18,9 @@ from ganger.cli.text.whatif_headline import (
     describe_effects,
     effects_headline,
 )
+from ganger.cli.text.whatif_totals import MOST_LISTED, add_namespace_totals, add_worst_jobs, name_in_table
 from ganger.domain.kube.kinds import kind_named
-from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339, truncate_to_seconds
+from ganger.domain.kube.times import SECOND, parse_rfc3339, truncate_to_seconds
 from ganger.domain.kube.wording import by_count, count_noun
 from ganger.domain.objects import COMPOSITE, POD_GROUP
 from ganger.interpreting.describing.figures.references import format_subject
@@ -70,7 +71,12 @@ def render_whatif(
     if drained := [_drained_job_row(each) for each in result.jobs if each.evicted]:
         add_table(page, ("JOB", "EVICTED", "THEN"), drained, align="<<~", indent=0)
         page.add_blank_line()
-    _add_affected_jobs_table(page, result)
+    add_namespace_totals(page, result.namespaces or ())
+    undrained = [job for job in result.jobs if not job.evicted]
+    if result.recorded is not None and len(undrained) > MOST_LISTED:
+        add_worst_jobs(page, undrained)
+    else:
+        _add_affected_jobs_table(page, result)
     warnings = warning_sentences(result)
     for warning in warnings:
         page.add_line(warning, hang=4)
@@ -349,7 +355,7 @@ def _add_affected_jobs_table(page: TextLines, result: WhatIf) -> None:
         keys = ((entity, job.superseded) for entity in job.entities)
         if of_job := [differences[key] for key in keys if key in differences]:
             shift = [describe_start_shift(job)] if shift_column else []
-            rows.append([_row_name(job), *shift, *_compared_outcome_cells(job.job, of_job)])
+            rows.append([name_in_table(job), *shift, *_compared_outcome_cells(job.job, of_job)])
     if rows:
         titles = ("OBJECT", *shift_column, "WITHOUT CHANGE", "WITH CHANGE")
         add_table(page, titles, rows, align="<<~~" if shift_column else "<~~", indent=0)
@@ -362,10 +368,6 @@ def describe_start_shift(job: JobDifference) -> str:
     if not shift:
         return ""
     return f"{format_two_units(abs(shift))} {'earlier' if shift < 0 else 'later'}"
-
-
-def _row_name(job: JobDifference) -> str:
-    return f"{job.job} (before {rfc3339(parse_rfc3339(job.superseded))})" if job.superseded else job.job
 
 
 def _compared_outcome_cells(job: str, differences: Sequence[OutcomeDifference]) -> tuple[Cell, Cell]:

@@ -79,7 +79,8 @@ class ForkJobs:
 
     def fold(self, is_wanted: Callable[[str], bool]) -> None:
         state = self.start
-        tracker = JobTracker(self._fork.cluster, state, counts_stops=False, is_wanted=is_wanted)
+        state.at = min(state.at, self.begin - 1)  # a tracker counts only the stops after its first State
+        tracker = JobTracker(self._fork.cluster, state, is_wanted=is_wanted)
         tracker.index.on_merged = lambda old, new: self._merged.update({old.id: new})
         queued = (pod for entity in state.queue.entities.values() for pod in state.pending_pods_of(entity))
         for pod in (*queued, *(each for each in state.pods.values() if each.assumed is not None)):
@@ -105,10 +106,16 @@ class ForkJobs:
 
     def start_of(self, job: RunKey) -> int | None:
         """Return when the job's first run in the fork begins. A run without a length is no period."""
-        rows = [row for row in self.rows[job.subject] if self._keys.get(row.id) == job]
+        rows = self._rows_of(job)
         starts = [since for row in rows for since, _ in row.spans(PeriodActivity.RUNNING)]
         starts += (row.started for row in rows if row.started is not None)
         return min((each for each in starts if each >= self.begin), default=None)
+
+    def count_stops(self, job: RunKey) -> int:
+        return sum(stop.at >= self.begin for row in self._rows_of(job) for stop in row.dated_stops)
+
+    def _rows_of(self, job: RunKey) -> list[JobRow]:
+        return [row for row in self.rows[job.subject] if self._keys.get(row.id) == job]
 
     def _noting_members(self, tracker: JobTracker) -> Iterator[ev.Event]:
         """Yield each event to the tracker, and note its Pod or group before and after it."""

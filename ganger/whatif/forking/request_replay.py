@@ -52,6 +52,8 @@ class RequestReplayer:
         self.damage: DamagedEvent | None = None
         self._next = self._read_next_request()
         self.made: set[int] = set()
+        self.first_configuration: int | None = None
+        """When a repeated request has first configured the scheduler."""
 
     @property
     def next_due(self) -> int | None:
@@ -99,6 +101,8 @@ class RequestReplayer:
     def _replay_event(self, batch: Batch, event: ev.Event) -> bool:
         if self._is_implied_configuration(event):
             return True  # it would undo the configuration of the fork, which derives its own
+        if isinstance(event.payload, ev.SchedulerConfigured) and self.first_configuration is None:
+            self.first_configuration = event.at
         return _add_request_to_batch(batch, self._fork.state, event.payload)
 
     def _is_implied_configuration(self, event: ev.Event) -> bool:

@@ -1,0 +1,155 @@
+"""`replay --config`, `whatif --max-delay`, and who wins and who loses."""
+
+import json
+import shlex
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+import ganger as library
+from ganger.domain.state.stored_manifests import RUN_SECONDS
+from ganger.testing.manifests import configuration, node, pod, priority_class
+from support.commands.cli_world import MemoryCluster
+from support.paths import DATA, REPO
+
+SCATTERED = str(REPO / "examples/incidents/scattered.jsonl")
+GPU = configuration(ganger={"policy": "gpu"})
+
+
+def job(name, gpu, seconds=3600, **spec):
+    return pod(name, cpu="1", gpu=gpu, annotations={RUN_SECONDS: str(seconds)}, restartPolicy="Never", **spec)
+
+
+@pytest.fixture
+def memory_cluster(folder):
+    empty = MemoryCluster(folder)
+    with closing(empty.store):
+        yield empty
+
+
+@pytest.fixture
+def configs(folder):
+    for name, settings in {
+        "gpu": GPU,
+        "plain": configuration(),
+        "clock": configuration(ganger={"retry": "byClock"}),
+    }.items():
+        Path(name).write_text(json.dumps(settings))
+
+
+@pytest.fixture
+def spread(memory_cluster, configs):
+    """Two small jobs that the log has put on different nodes."""
+    memory_cluster.apply(node("n1", cpu="8", gpu=8), node("n2", cpu="8", gpu=8))
+    return memory_cluster.apply(job("first", 1)).wait(60).apply(job("second", 1)).wait(60)
+
+
+def test_replay_prints_both_decisions_and_a_command_that_works(spread, ganger):
+    head = spread.cluster.log.head()
+    code, text, _ = ganger("replay", "--config", "gpu")
+
+    assert code == 1
+    assert "binds Pod default/second to n2   binds Pod default/second to n1" in text
+    assert "would move Pod default/second" in ganger(*shlex.split(text.splitlines()[-1])[1:]).out
+    assert spread.cluster.log.head() == head
+
+
+@pytest.mark.parametrize(
+    ("words", "expected"),
+    [
+        pytest.param(["plain"], 0, id="its own"),
+        pytest.param(["gpu", "--since", "8"], 1, id="since the decision"),
+        pytest.param(["gpu", "--since", "9"], 1, id="since an event of the decision"),
+        pytest.param(["gpu", "--since", "10"], 0, id="since a later event"),
+        pytest.param(["gpu", "--until", "6"], 0, id="until before it"),
+    ],
+)
+def test_replay_compares_only_the_period(spread, ganger, words, expected):
+    assert [spread.cluster.event(each).type for each in (8, 9)] == ["GroupAttempted", "PodBound"]
+    code, text, _ = ganger("replay", "-o", "json", "--config", *words)
+    assert (code, json.loads(text)["same"]) == (expected, not expected)
+
+
+def test_retries_by_the_clock_change_no_decision_and_end(spread, ganger):
+    spread.apply(job("huge", 16)).wait(1)
+    assert ganger.out("replay", "--config", "clock").startswith("This configuration changes no decision")
+
+
+def test_later_configuration_of_the_log_ends_the_given_one(memory_cluster, configs, ganger):
+    memory_cluster.apply(node("n1", cpu="8", gpu=8), node("n2", cpu="8", gpu=8), job("first", 1)).wait(60)
+    memory_cluster.cluster.configure(configuration(podMaxBackoffSeconds=20))
+    memory_cluster.apply(job("second", 1)).wait(60)
+
+    assert "which ends this configuration" in " ".join(ganger.out("replay", "--config", "gpu").split())
+
+
+@pytest.mark.usefixtures("configs")
+def test_replay_refuses_what_it_cannot_answer(spread, ganger):
+    Path("bad").write_text(json.dumps(configuration() | {"podMaxBackoffSeconds": "x"}))
+    ganger("log", "import", str(DATA / "recordings/basic-partial.jsonl"), "--cluster", "real")
+
+    assert "use `whatif --config`" in ganger.error("replay", "--config", "gpu", "--cluster", "real")
+    assert "podMaxBackoffSeconds" in ganger("replay", "--config", "bad").err
+    assert "--config goes only with" in ganger.error("replay", "--config", "gpu", "--steps")
+
+
+def test_python_gives_the_answer_of_the_command(spread, ganger):
+    printed = json.loads(ganger("replay", "--config", "gpu", "-o", "json").out)
+    with library.open("ganger.db") as cluster:
+        assert cluster.replay(configuration=GPU).to_dict() == printed
+        with pytest.raises(library.GangerError, match="needs a configuration"):
+            cluster.replay(since=3)
+    assert printed["difference"]["with"]["binds"] == {"default/second": "n1"}
+
+
+@pytest.mark.usefixtures("configs")
+@pytest.mark.parametrize(
+    ("words", "code", "verdict"),
+    [
+        (["--max-delay", "2h"], 0, "--max-delay passes"),
+        (["--max-delay", "1h"], 1, "Pod vision/segment would start more than 1h later"),
+        (["--max-delay", "2h", "--for", "3h"], 1, "Pod vision/segment would not start"),
+        (["--max-delay", "2h", "--deadline", "0"], 2, "Cannot tell"),
+    ],
+)
+def test_gate_passes_moves_and_gains_but_no_harm(ganger, words, code, verdict):
+    result = ganger("whatif", "--at", "0", "--config", "gpu", "--from", SCATTERED, *words)
+    assert result.code == code
+    assert verdict in result.err
+
+
+def test_gate_fails_for_a_further_stop_and_for_a_submitted_job_that_would_not_start(spread, ganger):
+    Path("urgent").write_text(json.dumps(job("urgent", 8, priorityClassName="high")))
+    Path("huge").write_text(json.dumps(job("huge", 16)))
+    spread.apply(priority_class("high", 100))
+
+    stopped, stuck = (ganger("whatif", "-f", each, "--max-delay", "1d") for each in ("urgent", "huge"))
+
+    assert (stopped.code, stuck.code) == (1, 1)
+    assert "would be stopped more often" in stopped.err
+    assert "Pod default/huge would not start" in stuck.err
+
+
+def test_many_affected_jobs_are_summed_up(memory_cluster, ganger):
+    memory_cluster.apply(node("n1", cpu="64", gpu=8), node("n2", cpu="64", gpu=8))
+    for number in range(16):
+        memory_cluster.apply(job(f"j{number:02}", 1, namespace="late" if number >= 8 else "early")).wait(10)
+
+    moved = [
+        each
+        for each in memory_cluster.cluster.state.bound_pods()
+        if (each.namespace, each.node) == ("early", "n1")
+    ]
+
+    text = ganger("whatif", "--at", "2", "--delete", "node/n1").out
+
+    lines = [" ".join(each.split()) for each in text.splitlines()]
+    first = lines.index("NAMESPACE HOURS OF WAITING STOPS LOST GPU-HOURS")
+    assert lines[first + 1 : first + 5] == [
+        "late 0.0 -> 7.8 0 0.0",
+        "",
+        "JOB THAT LOSES WITH THE CHANGE, IT",
+        "Pod/late/j08 starts 58m40s later",
+    ]
+    assert lines[first + 9] == f"3 more jobs lose, {len(moved)} jobs only move (-o json lists all)"
