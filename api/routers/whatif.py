@@ -122,6 +122,7 @@ def _run_whatif(cluster: ClusterView, question: WhatIfRequest, request: Request)
         cluster,
         apply_changes,
         at=None if question.at is None else parse_moment(cluster, question.at),
+        configures=question.configuration is not None,
         span_us=_parse_simulated_duration_us(question.span),
         deadline_s=question.deadline_seconds,
         save=question.save,

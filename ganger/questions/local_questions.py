@@ -268,6 +268,7 @@ class LocalQuestions:
             self.cluster,
             changes.apply_to,
             at=moment,
+            configures=changes.config is not None,
             span_us=None if asked.span is None else parse_duration_us(asked.span),
             deadline_s=asked.deadline,
             save=asked.save,

@@ -5,12 +5,14 @@ from itertools import count
 from typing import NamedTuple
 
 from ganger.domain.errors import Expired
+from ganger.domain.events import SCHEDULER_SUBJECT
 from ganger.domain.kube.kinds import NODE
 from ganger.exporting.log_window import batch_boundary_after
-from ganger.history.times.moments import Moment
+from ganger.history.times.moments import Moment, resolve_moment
 from ganger.history.times.present import present_time
 from ganger.interpreting.admission.configuration.write import CONFIGURATION
 from ganger.store.chain import LogHead
+from ganger.store.log_reader import ATTEMPT
 from ganger.store.skipped_damage import left_out_if_unreadable
 from ganger.whatif.drain import Drain, TaintEviction, evictions_by_new_taints
 from ganger.whatif.forking.fork_policies import apply_policies
@@ -61,6 +63,30 @@ def fork_twice(parent: ClusterView, at: Moment | None) -> ForkedLog:
     for fork in forks:
         count_succeeded_members(fork)
     return ForkedLog(moment, head, forks)
+
+
+def first_moment_to_configure(parent: ClusterView) -> Moment:
+    """Return a moment before the first attempt, but after the log's own configuration for it.
+
+    A record must have read its cluster by then.
+    """
+    log = parent.log
+    start = log.position_before_start()
+    attempt = next(log.events_of_type(ATTEMPT, after=start, limit=1), None)
+    position = log.head().position if attempt is None else attempt.position - 1
+    if not parent.is_observed:
+        configurations = log.history(SCHEDULER_SUBJECT, after=start, until=position, newest_first=True)
+        position = next((each.position for each in configurations), start)
+    return resolve_moment(parent, str(position))
+
+
+def skip_first_configuration(parent: ClusterView, at: Moment) -> Moment:
+    """Move a moment past the log's configuration for its first attempt, which would end a given one."""
+    with left_out_if_unreadable():
+        first = first_moment_to_configure(parent)
+        if any(parent.log.history(SCHEDULER_SUBJECT, after=at.position, until=first.position)):
+            return first
+    return at
 
 
 def react_to_change(

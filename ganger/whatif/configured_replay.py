@@ -7,15 +7,13 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from ganger.audit.periods.victims import whole_job_of
-from ganger.domain import events as ev
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.times import LATEST, rfc3339_micro
 from ganger.history.times.decisions import start_of_decision
 from ganger.history.times.moments import Moment, as_start_of_period, resolve_moment
 from ganger.interpreting.describing.figures.references import LogMoment
-from ganger.store.log_reader import ATTEMPT
 from ganger.store.skipped_damage import skipping_damage
-from ganger.whatif.changed_forks import ForkedLog, fork_twice, react_to_change
+from ganger.whatif.changed_forks import ForkedLog, first_moment_to_configure, fork_twice, react_to_change
 from ganger.whatif.forking.decisions import DecisionComparison, ForkDecision
 from ganger.whatif.forking.outcomes import WhatIfPart
 from ganger.whatif.simulation import Simulation
@@ -81,7 +79,7 @@ def replay_with_configuration(
     """
     if parent.state.is_observe_only:
         raise BadRequest(_NOT_SCHEDULED_BY_GANGER)
-    first = _first_moment(parent)
+    first = first_moment_to_configure(parent)
     forked = fork_twice(parent, max(after or first, first))
     without, changed = forked.forks
     comparison = DecisionComparison(without, changed)
@@ -127,21 +125,6 @@ def moment_before_period(cluster: ClusterView, text: str | None, since: Moment |
         return as_start_of_period(cluster, text, since)
     first = start_of_decision(cluster.log, since.position) or since.position
     return resolve_moment(cluster, str(max(first - 1, cluster.log.position_before_start())))
-
-
-def _first_moment(parent: ClusterView) -> Moment:
-    """Return a moment before the first attempt, but after the log's own configuration for it.
-
-    A record must have read its cluster by then.
-    """
-    log = parent.log
-    start = log.position_before_start()
-    attempt = next(log.events_of_type(ATTEMPT, after=start, limit=1), None)
-    position = log.head().position if attempt is None else attempt.position - 1
-    if not parent.is_observed:
-        configurations = log.history(ev.SCHEDULER_SUBJECT, after=start, until=position, newest_first=True)
-        position = next((each.position for each in configurations), start)
-    return resolve_moment(parent, str(position))
 
 
 def _last_time(parent: ClusterView, forked: ForkedLog) -> int | None:

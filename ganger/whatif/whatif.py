@@ -36,7 +36,7 @@ from ganger.whatif.affected_jobs import (
 from ganger.whatif.answer import ChangedObject, WhatIf, mark_uncertain_starts_unknown
 from ganger.whatif.applied_gangs import doubts_by_namespace
 from ganger.whatif.blocked_runs import runs_blocked_by_change
-from ganger.whatif.changed_forks import fork_twice, react_to_change
+from ganger.whatif.changed_forks import fork_twice, react_to_change, skip_first_configuration
 from ganger.whatif.forking.fork_jobs import RunKey, fold_jobs
 from ganger.whatif.forking.forks import Fork, save_fork
 from ganger.whatif.forking.outcomes import ForkOutcomes
@@ -81,6 +81,7 @@ def whatif(
     change: Change,
     *,
     at: moments.Moment | None = None,
+    configures: bool = False,
     span_us: int | None = None,
     deadline_s: float = DEADLINE_S,
     save: str | None = None,
@@ -104,7 +105,8 @@ def whatif(
     drain. `all_waiting` lifts the limit on how many waiting jobs are diagnosed. `unknown` are the submitted
     jobs that `change` leaves out, since ganger does not know their kinds. `dry_run` is what the API server
     reported about the manifests. `pod_dry_run` admits the Pods of the jobs among them. `skipped` are the
-    manifests that `change` does not apply, such as CRDs.
+    manifests that `change` does not apply, such as CRDs. `configures` says that `change` configures the
+    scheduler, so that the forks must begin after the log's first configuration.
     """
     nodes.validate_new_node_count()
     ends = time.monotonic() + deadline_s
@@ -114,6 +116,8 @@ def whatif(
 
     if save is not None:
         _validate_new_stream_name(parent, save)
+    if configures and at is not None:
+        at = skip_first_configuration(parent, at)
     moment, head, forks = fork_twice(parent, at)
     without, changed = forks
     results = [ForkOutcomes(fork) for fork in forks]

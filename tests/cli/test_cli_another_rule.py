@@ -153,3 +153,15 @@ def test_many_affected_jobs_are_summed_up(memory_cluster, ganger):
         "Pod/late/j08 starts 58m40s later",
     ]
     assert lines[first + 9] == f"3 more jobs lose, {len(moved)} jobs only move (-o json lists all)"
+
+
+@pytest.mark.usefixtures("configs")
+def test_gate_tests_the_configuration_although_the_log_begins_with_its_own(memory_cluster, ganger):
+    memory_cluster.cluster.configure(GPU)
+    memory_cluster.apply(node("n1", cpu="8", gpu=8), node("n2", cpu="8", gpu=8))
+    memory_cluster.apply(job("first", 1), job("second", 1)).wait(60).apply(job("whole", 8)).wait(60)
+
+    result = ganger("whatif", "--at", "0", "--config", "plain", "--max-delay", "1m")
+
+    assert result.code == 1
+    assert "Pod default/whole would start more than 1m later" in result.err
