@@ -9,6 +9,7 @@ from msgspec import UNSET, UnsetType
 
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339
+from ganger.interpreting.describing.figures.verdicts import VerdictKind
 from ganger.interpreting.workloads.jobs.job_view import view_of
 from ganger.interpreting.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.whatif.drain import DrainedPod
@@ -62,7 +63,8 @@ class JobDifference(WhatIfPart, frozen=True, kw_only=True):
     """How much later the job starts with the change, in microseconds; negative if it starts earlier.
     For a job that runs already, it is that of its first new Pod. None unless it starts in both forks."""
     misses_start: bool = False
-    """Whether the job starts only without the change, or comes with the change and does not start."""
+    """Whether the job starts, or starts again after a stop, only without the change. Also true if it comes
+    with the change and does not start."""
     added_stops: int = 0
     """How much more often the job is stopped with the change; negative if less often."""
     superseded: str | UnsetType = UNSET
@@ -98,6 +100,9 @@ def summarize_effects_by_job(
         shift = _start_shift_us(starts, (_first_binding(before), _first_binding(after)))
         effects = tuple(_effects_on_job(before, after, shift or 0, placed=len(new), lost=lost[job]))
         is_new_and_waits = not before and _unbound_pod_count(after) > 0 and _first_binding(after) is None
+        misses_first_start = starts[1] is None and (starts[0] is not None or is_new_and_waits)
+        added_stops = changed.count_stops(key) - without.count_stops(key)
+        misses_restart = added_stops <= 0 and _misses_restart(key, forks, after)
         yield JobDifference(
             job=job,
             effect=next((each for each in _MAIN_EFFECTS if each in effects), "differs"),
@@ -110,8 +115,8 @@ def summarize_effects_by_job(
             waiting=_unbound_pod_count(after),
             because=None if job in failed else because.get(job),
             start_shift_us=shift,
-            misses_start=starts[1] is None and (starts[0] is not None or is_new_and_waits),
-            added_stops=changed.count_stops(key) - without.count_stops(key),
+            misses_start=misses_first_start or misses_restart,
+            added_stops=added_stops,
             superseded=key.superseded or UNSET,
         )
 
@@ -119,6 +124,17 @@ def summarize_effects_by_job(
 def jobs_of(entity: RunKey, forks: Iterable[ForkJobs]) -> set[RunKey]:
     """Return the jobs of a group or single Pod in any of the `forks`."""
     return {job for fork in forks for job in fork.jobs.get(entity, ())}
+
+
+def _misses_restart(job: RunKey, forks: Sequence[ForkJobs], after: Sequence[EntityOutcome]) -> bool:
+    """Return whether a stopped job finds no nodes again, and only with the change.
+
+    A job that lacks Pods does not count, since a fork has only the replacements that the log has.
+    """
+    without, changed = forks
+    if not changed.count_stops(job) or all(each.verdict != VerdictKind.UNSCHEDULABLE for each in after):
+        return False
+    return changed.is_left_waiting(job) and not without.is_left_waiting(job)
 
 
 def _start_shift_us(starts: Sequence[int | None], bindings: Sequence[int | None]) -> int | None:

@@ -22,6 +22,7 @@ class Harm(NamedTuple):
 def harms_beyond(result: WhatIf, max_delay_us: int) -> list[Harm]:
     """Return the jobs that would not start, be stopped more often, or start too late, each harm once."""
     harms = [Harm(job.job, kind) for job in result.jobs for kind in _harms_to(job, max_delay_us)]
+    harms += (Harm(job, HarmKind.MORE_STOPS) for job in _jobs_that_end_with_a_node(result))
     return list(dict.fromkeys((*harms, *_harms_outside_the_simulation(result))))
 
 
@@ -47,6 +48,16 @@ def _harms_to(job: JobDifference, max_delay_us: int) -> Iterator[HarmKind]:
         yield HarmKind.MORE_STOPS
     if (job.start_shift_us or 0) > max_delay_us:
         yield HarmKind.DELAY
+
+
+def _jobs_that_end_with_a_node(result: WhatIf) -> Iterator[str]:
+    """Yield the jobs that lose a Pod to a node only with the change, also if a report counts no stop."""
+    orphaned = {
+        each.entity
+        for each in result.differences
+        if each.changed and each.changed.orphaned and not (each.without and each.without.orphaned)
+    }
+    return (job.job for job in result.jobs if job.added_stops == 0 and orphaned.intersection(job.entities))
 
 
 def _harms_outside_the_simulation(result: WhatIf) -> Iterator[Harm]:

@@ -9,7 +9,7 @@ import pytest
 
 import ganger as library
 from ganger.domain.state.stored_manifests import RUN_SECONDS
-from ganger.testing.manifests import configuration, node, pod, priority_class
+from ganger.testing.manifests import configuration, group, node, pod, priority_class
 from support.commands.cli_world import MemoryCluster
 from support.paths import DATA, REPO
 
@@ -165,3 +165,25 @@ def test_gate_tests_the_configuration_although_the_log_begins_with_its_own(memor
 
     assert result.code == 1
     assert "Pod default/whole would start more than 1m later" in result.err
+
+
+def test_gate_fails_for_a_job_that_would_not_start_again_after_a_stop(memory_cluster, ganger):
+    memory_cluster.apply(node("n1", cpu="8", gpu=8), priority_class("high", 100))
+    memory_cluster.apply(node("n2", cpu="8", gpu=8), job("blocker", 8, node="n2")).wait(10)
+    before = str(memory_cluster.cluster.position)
+    memory_cluster.apply(group("train", 1), job("original", 8, group="train")).wait(60)
+    on_n1 = {"kubernetes.io/hostname": "n1"}
+    memory_cluster.apply(pod("serve", gpu=8, priorityClassName="high", nodeSelector=on_n1)).wait(60)
+    memory_cluster.apply(job("replacement", 8, group="train")).wait(60)
+
+    result = ganger("whatif", "--at", before, "--cordon", "n2", "--max-delay", "1d")
+
+    assert result.code == 1
+    assert "PodGroup default/train would not start" in result.err
+
+
+def test_gate_fails_for_a_single_pod_that_would_end_with_its_node(spread, ganger):
+    result = ganger("whatif", "--delete", "node/n1", "--max-delay", "1d")
+
+    assert result.code == 1
+    assert "Pod default/first would be stopped more often" in result.err

@@ -93,7 +93,7 @@ def _gains(job: JobDifference) -> bool:
 
 def _effects_on(job: JobDifference) -> Iterator[str]:
     if job.misses_start:
-        yield "does not start"
+        yield "does not start" if job.start_shift_us is None else "does not start again"
     if shift := notable_shift_us(job):
         yield f"starts {format_two_units(abs(shift))} {'earlier' if shift < 0 else 'later'}"
     if stops := abs(job.added_stops):

@@ -114,6 +114,12 @@ class ForkJobs:
     def count_stops(self, job: RunKey) -> int:
         return sum(stop.at >= self.begin for row in self._rows_of(job) for stop in row.dated_stops)
 
+    def is_left_waiting(self, job: RunKey) -> bool:
+        """Return whether the job has run, and then waited until it or the simulation ended."""
+        rows = self._rows_of(job)
+        runs = [since for row in rows for since, _ in row.spans(PeriodActivity.RUNNING)]
+        return bool(runs) and any(since > max(runs) for row in rows for since, _ in row.waits())
+
     def _rows_of(self, job: RunKey) -> list[JobRow]:
         return [row for row in self.rows[job.subject] if self._keys.get(row.id) == job]
 
