@@ -2,8 +2,11 @@
 
 from collections.abc import Iterator
 
+from ganger.domain.kube.times import parse_rfc3339, rfc3339_micro, strip_zero_micros
 from ganger.history.excerpt import Excerpt
 from ganger.history.selection import EventSelection, parse_period
+from ganger.history.times.moments import log_start_time, parse_time_us
+from ganger.interpreting.describing.figures.references import LogMoment
 from ganger.questions.errors import CannotDo
 from ganger.questions.moments import parse_moment_option, parse_time_option, resolve_local_time
 from ganger.questions.named_objects import resolve_history_target
@@ -73,3 +76,13 @@ def replay_under(cluster: ClusterView, config: Manifests, period: PeriodQuery) -
             until=last,
             on_progress=lambda position: bar(position, cluster.position),
         )
+
+
+def moment_of_fork(cluster: ClusterView, fork: LogMoment) -> str:
+    """Return the value of `--at` with which `whatif` forks the log where a replay did."""
+    time = parse_rfc3339(fork.time)
+    if time <= max(parse_time_us(cluster, str(fork.position)), log_start_time(cluster.log) or 0):
+        return str(fork.position)
+    if cluster.log.position_at(time) > fork.position:
+        time -= 1  # `--at` includes the events of its very time
+    return strip_zero_micros(rfc3339_micro(time))

@@ -8,7 +8,7 @@ from ganger.domain.errors import Expired
 from ganger.domain.events import SCHEDULER_SUBJECT
 from ganger.domain.kube.kinds import NODE
 from ganger.exporting.log_window import batch_boundary_after
-from ganger.history.times.moments import Moment, resolve_moment
+from ganger.history.times.moments import Moment, log_start_time, resolve_moment
 from ganger.history.times.present import present_time
 from ganger.interpreting.admission.configuration.write import CONFIGURATION
 from ganger.store.chain import LogHead
@@ -77,7 +77,7 @@ def first_moment_to_configure(parent: ClusterView) -> Moment:
     if not parent.is_observed:
         configurations = log.history(SCHEDULER_SUBJECT, after=start, until=position, newest_first=True)
         position = next((each.position for each in configurations), start)
-    return resolve_moment(parent, str(position))
+    return resolve_moment(parent, str(position)) if position else Moment(0, log_start_time(log) or 0)
 
 
 def skip_first_configuration(parent: ClusterView, at: Moment) -> Moment:

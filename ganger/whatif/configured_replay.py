@@ -8,7 +8,7 @@ from msgspec import UNSET, UnsetType
 
 from ganger.audit.periods.victims import whole_job_of
 from ganger.domain.errors import BadRequest
-from ganger.domain.kube.times import LATEST, rfc3339_micro
+from ganger.domain.kube.times import LATEST, rfc3339, rfc3339_micro
 from ganger.history.times.decisions import start_of_decision
 from ganger.history.times.moments import Moment, as_start_of_period, resolve_moment
 from ganger.interpreting.describing.figures.references import LogMoment
@@ -74,13 +74,15 @@ def replay_with_configuration(
 ) -> ConfiguredReplay:
     """Compare the decisions `after` a moment, or else all, up to the time `until`, or until nothing is due.
 
-    `on_progress` gets a position of the log. Raises BadRequest for the record of another scheduler, Expired
-    for the future, and any error of `configure`.
+    `on_progress` gets a position of the log. Raises BadRequest for the record of another scheduler or an
+    empty period, Expired for the future, and any error of `configure`.
     """
     if parent.state.is_observe_only:
         raise BadRequest(_NOT_SCHEDULED_BY_GANGER)
     first = first_moment_to_configure(parent)
     forked = fork_twice(parent, max(after or first, first))
+    if until is not None and until < forked.moment.now:
+        raise BadRequest(f"the period ends before the configuration applies, at {rfc3339(forked.moment.now)}")
     without, changed = forked.forks
     comparison = DecisionComparison(without, changed)
     outcomes = configure(changed.cluster)

@@ -187,3 +187,26 @@ def test_gate_fails_for_a_single_pod_that_would_end_with_its_node(spread, ganger
 
     assert result.code == 1
     assert "Pod default/first would be stopped more often" in result.err
+
+
+@pytest.mark.usefixtures("configs")
+@pytest.mark.parametrize("since", ["2026-03-02T09:20:00Z", "2026-03-02T09:19:00Z", "100d"])
+def test_printed_whatif_begins_where_the_replay_did(ganger, since):
+    words = "replay", SCATTERED, "--config", "gpu", "--since", since
+    replayed = json.loads(ganger(*words, "-o", "json").out)
+    printed = shlex.split(ganger(*words).out.splitlines()[-1])[1:]
+
+    answer = json.loads(ganger(*printed, "-o", "json").out)
+
+    assert answer["fork"]["position"] == replayed["fork"]["position"]
+    assert replayed["fork"]["time"] >= "2026-03-02T08:00:00"
+    assert replayed["difference"]["job"] in [each["job"] for each in answer["jobs"]]
+
+
+@pytest.mark.usefixtures("configs")
+@pytest.mark.parametrize("period", ["--since 15 --until 5", "--until 2020-01-01", "--until 0"])
+def test_replay_refuses_a_period_that_ends_before_it_begins(ganger, period):
+    code, _, error = ganger("replay", SCATTERED, "--config", "gpu", *period.split())
+
+    assert code == 2
+    assert "the period ends before the configuration applies" in error

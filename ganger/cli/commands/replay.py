@@ -13,7 +13,6 @@ lazy import msgspec
 from ganger.cli import options
 from ganger.cli.console import current_screen, is_terminal, print_json, print_text, wrap_for_stream
 from ganger.cli.options import MomentParam
-from ganger.domain.kube.times import strip_zero_micros
 from ganger.questions.moments import parse_moment_option
 from ganger.questions.notes import print_note, progress_bar
 from ganger.questions.settings import DEFAULT_NAMESPACE, ObservedCluster, Settings
@@ -27,7 +26,7 @@ lazy from ganger.exporting.validate_log import validating_while_reading
 lazy from ganger.questions.archives import rereadable_path
 lazy from ganger.questions.manifest_files import read_configuration
 lazy from ganger.questions.open_cluster import open_log
-lazy from ganger.questions.replaying import replay_under, start_replay
+lazy from ganger.questions.replaying import moment_of_fork, replay_under, start_replay
 lazy from ganger.replay.result import ReplayResult
 lazy from ganger.replay.snapshot_checker import snapshot_store_of
 lazy from ganger.replay.sources import ArchivedLog, StoredLog
@@ -122,12 +121,12 @@ def _replay_with_configuration(
 ) -> int:
     configuration = read_configuration(config)
     with ExitStack() as opened:
-        result = replay_under(_open_cluster_of_log(settings, opened), configuration, period)
+        cluster = _open_cluster_of_log(settings, opened)
+        result = replay_under(cluster, configuration, period)
+        at = moment_of_fork(cluster, result.fork)
     if output == "json":
         print_json(result)
     else:
-        is_time = period.since is not None and not period.since.isdecimal()
-        at = strip_zero_micros(result.fork.time) if is_time else result.fork.position
         whatif = hint_command(f"whatif --at {at} --config {shlex.quote(config)}")
         print_text(render_configured_replay(result, whatif, current_screen()))
     if result.difference is not None:
