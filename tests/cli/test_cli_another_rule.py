@@ -210,3 +210,14 @@ def test_replay_refuses_a_period_that_ends_before_it_begins(ganger, period):
 
     assert code == 2
     assert "the period ends before the configuration applies" in error
+
+
+def test_worst_jobs_have_a_stopped_job_although_many_are_delayed(memory_cluster, ganger):
+    memory_cluster.apply(node("n1", cpu="64", gpu=8), priority_class("high", 100), job("victim", 8, 20))
+    before = str(memory_cluster.wait(10).cluster.position)
+    memory_cluster.wait(60).apply(*(job(f"small-{number}", 1) for number in range(6))).wait(10)
+    Path("urgent").write_text(json.dumps(job("urgent", 8, priorityClassName="high")))
+
+    text = ganger("whatif", "--at", before, "-f", "urgent").out
+
+    assert "Pod/default/victim is stopped once more" in [" ".join(each.split()) for each in text.splitlines()]

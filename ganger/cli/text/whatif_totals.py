@@ -1,6 +1,7 @@
 """Who wins and who loses by a change, as text: the namespaces, the worst jobs, and the verdict of a gate."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain, zip_longest
 from typing import Final
 
 from ganger.cli.text.lines import Cell, TextLines, join_truncated
@@ -48,7 +49,7 @@ def _describe_step(without: str, changed: str) -> str:
 
 def add_worst_jobs(page: TextLines, jobs: Sequence[JobDifference]) -> None:
     """Add the jobs that lose most, and count the others."""
-    losers = sorted(filter(_loses, jobs), key=_size_of_loss, reverse=True)
+    losers = _worst_first(filter(_loses, jobs))
     if losers:
         rows: list[list[Cell]] = [
             [name_in_table(job), ", ".join(_effects_on(job))] for job in losers[:MOST_LISTED]
@@ -73,6 +74,19 @@ def add_worst_jobs(page: TextLines, jobs: Sequence[JobDifference]) -> None:
 
 def name_in_table(job: JobDifference) -> str:
     return f"{job.job} (before {rfc3339(parse_rfc3339(job.superseded))})" if job.superseded else job.job
+
+
+def _worst_first(losers: Iterable[JobDifference]) -> list[JobDifference]:
+    """Sort by the size of the loss. Missed starts, delays and stops cannot be weighed, so they take turns."""
+    ranked = sorted(losers, key=_size_of_loss, reverse=True)
+    by_kind = (
+        [job for job in ranked if job.misses_start],
+        [job for job in ranked if notable_shift_us(job) > 0],
+        sorted((job for job in ranked if job.added_stops > 0), key=lambda job: -job.added_stops),
+    )
+    in_turns = filter(None, chain.from_iterable(zip_longest(*by_kind)))
+    listed = [*dict.fromkeys(in_turns)][:MOST_LISTED]
+    return sorted(ranked, key=lambda job: job not in listed)
 
 
 def _loses(job: JobDifference) -> bool:
