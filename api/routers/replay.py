@@ -68,6 +68,8 @@ async def check(
     async with concurrency_limits_of(request).questions.acquire(request):
         configuration = ReplayRequest.parse(await parse_object(request, body)).configuration
         cluster = served.cluster
+        if configuration is not None and against_current:
+            raise bad_value_error("againstCurrent", "true", "does not go with a configuration")
         if configuration is not None:
             return await run_in_threadpool(_replay_under, request, cluster, configuration, since, until)
         if since is not None:

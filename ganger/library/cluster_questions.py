@@ -344,6 +344,8 @@ class ClusterQuestions(NamesRightForm, ABC):
 
         if configuration is None and since is not None:
             raise CannotDo(f"since: {since!r} needs a configuration")
+        if configuration is not None and against_current:
+            raise CannotDo("against_current does not go with a configuration")
         with self._locked_backend() as questions:
             if configuration is not None:
                 config = read_configuration(to_manifest_inputs(configuration, "configuration")[0])

@@ -165,5 +165,6 @@ def test_replay_route_takes_a_configuration(api: Api) -> None:
     assert replay(configuration=kind).json()["same"]
     assert replay(configuration=packing).json()["difference"]["with"]["binds"] == {"default/second": "n1"}
     assert replay("?since=10", configuration=packing).json()["same"]
+    assert replay("?againstCurrent=true", configuration=packing).status_code == 400
     refused = replay("?since=3"), replay(config=kind), replay(configuration=kind | {"profiles": 1})
     assert [each.status_code // 100 for each in refused] == [4, 4, 4]

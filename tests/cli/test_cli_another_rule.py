@@ -100,6 +100,8 @@ def test_python_gives_the_answer_of_the_command(spread, ganger):
         assert cluster.replay(configuration=GPU).to_dict() == printed
         with pytest.raises(library.GangerError, match="needs a configuration"):
             cluster.replay(since=3)
+        with pytest.raises(library.GangerError, match="does not go with a configuration"):
+            cluster.replay(configuration=GPU, against_current=True)
     assert printed["difference"]["with"]["binds"] == {"default/second": "n1"}
 
 
