@@ -19,6 +19,7 @@ from ganger.store import period_table
 from ganger.store.engine import open_store
 from ganger.store.errors import StoreFull
 from ganger.store.period_table import PeriodTable, TableTaken
+from ganger.testing.manifests import composite, group_with_pods, node
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster_view import ClusterView
 from support.paths import DATA
@@ -173,6 +174,25 @@ def test_table_goes_on_in_a_real_record_with_services_without_replicas(tmp_path,
         rows = read_current_rows(cluster)
         assert rows == computed_rows(cluster)
     assert any(each.activity == "idle" and each.until is None for each in rows)
+    assert len(starts) == 1
+
+
+def test_group_whose_parent_comes_late_gives_its_time_to_the_tree(store, starts):
+    world = Scheduled(store, "gpu")
+    world.apply(*group_with_pods("part", 1, [1], parent="tree"))
+    world.wait(600)
+    world.apply(node("other"))
+    update_period_table(world.cluster)
+    assert {each.name for each in read_current_rows(world.cluster)} == {"part"}
+
+    world.apply(composite("tree", 1))
+    world.wait(600)
+    update_period_table(world.cluster)
+
+    rows = read_current_rows(world.cluster)
+    assert rows == computed_rows(world.cluster)
+    assert {each.name for each in rows} == {"tree"}
+    assert sum(each.seconds for each in rows) == 1200
     assert len(starts) == 1
 
 

@@ -37,6 +37,8 @@ class Entry(NamedTuple):
     state: LifeState
     period: Period | None
     teardown_since: int | None = None
+    is_merged: bool = False
+    """Whether the job has become a part of another since then."""
 
 
 @dataclass(frozen=True)
@@ -140,7 +142,9 @@ def _entries_of_job(job: _Job, periods: JobPeriods, start: int, orphans: Orphans
             (each for each in reversed(periods.periods) if each.since < place.now) if period is None else ()
         )
         teardown = min((each.since for each in takewhile(attrgetter("is_teardown"), earlier)), default=None)
-        return Entry(place, job.name.ref, identities.at(place.position), state, period, teardown)
+        return Entry(
+            place, job.name.ref, identities.at(place.position), state, period, teardown, merger is not None
+        )
 
     for period in periods.periods:
         if merger is None or period.position < merger.moment.position:

@@ -20,6 +20,8 @@ class PeriodFigures(JsonFields, msgspec.Struct, frozen=True, kw_only=True):
     """The period's length. While it lasts, its length so far."""
     teardown: bool
     """True for a wait after the job's last run, while it was only being taken down."""
+    merged: bool
+    """True if the job has become a part of another, whose periods cover this time. It then has no row."""
     gpus: float | None
     """The job's size in GPU cards, as in a report. None if the report lacks the job."""
     queue: str | None
@@ -69,7 +71,12 @@ class PeriodPage(ItemPage[PeriodItem], msgspec.Struct, frozen=True, kw_only=True
 
 def rows_of_items(items: Iterable[PeriodItem]) -> list[PeriodRow]:
     """Return the rows of the periods among wide items, in order."""
-    return in_order(row_of_item(each) for each in items if each.period is not None)
+    return in_order(row_of_item(each) for each in items if has_row(each))
+
+
+def has_row(item: PeriodItem) -> bool:
+    """Return False for a job's end, and for a period that another job has, too."""
+    return item.period is not None and not (item.wide and item.wide.merged)
 
 
 def row_of_item(item: PeriodItem) -> PeriodRow:

@@ -265,6 +265,7 @@ class _WideRenderer:
         figures = PeriodFigures(
             seconds=max(until - period.since, 0) / SECOND,
             teardown=period.is_teardown,
+            merged=entry.is_merged,
             gpus=None if job is None else float(to_card_count(job.gpus)),
             queue=job.queue if job is not None and job.queue else None,
         )

@@ -4,19 +4,20 @@ The mark has a position up to which the beginnings of periods are `settled`. An 
 have changed since then, so it costs the same after a restart:
 
 1. The periods of the jobs that were under way at that position replace their rows. Only these can grow, or
-   turn out to be a teardown.
+   turn out to be a teardown or a part of another job.
 2. The later periods are added, a part of the log at a time, so that an interrupted update is not lost.
 3. The periods of the log's last seconds are provisional. Their rows are deleted if they are not listed again.
 """
 
 import hashlib
 from collections.abc import Callable, Iterable
+from itertools import filterfalse
 from typing import NamedTuple
 
 import msgspec
 from msgspec.structs import replace
 
-from ganger.audit.all_periods.items import PeriodItem, row_of_item
+from ganger.audit.all_periods.items import PeriodItem, has_row, row_of_item
 from ganger.audit.code_digest import code_digest
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.history.times.present import present_time
@@ -93,14 +94,17 @@ def _go_on(
 
     # 1. Before the first update, these are the periods that were under way at the start of a pruned log.
     _, items = next(parts)
-    rows = _rows_by_id(items)
-    if not lasting.keys() <= rows.keys():
+    rows = _rows_by_id(filter(has_row, items))
+    merged = _rows_by_id(filterfalse(has_row, items)).keys()
+    if not lasting.keys() <= rows.keys() | merged:
         return False
+    mark = table.delete_rows(mark, set(merged))
     mark = table.write_rows(mark, rows, may_add=mark.settled == 0)
 
     # 2. Until a part is written whole, all its rows count as provisional.
     unsettled: set[int] = set()
-    for last, items in parts:
+    for last, listed in parts:
+        items = list(filter(has_row, listed))
         rows = _rows_by_id(items)
         unconfirmed -= rows.keys()
         mark = table.write_rows(replace(mark, provisional=mark.provisional.union(rows)), rows, may_add=True)
