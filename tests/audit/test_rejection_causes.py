@@ -114,8 +114,11 @@ def test_only_a_change_that_concerns_the_job_is_examined(sqlite_store, examined,
     record.see(change, after_us=10 * SECOND)
     changed = record.cluster.position
     record.see(node("elsewhere", labels={"pool": "c"}), after_us=10 * SECOND)
+    explained(record.cluster)
+    assert changed not in examined  # it cannot change the cause of an earlier rejection
+    reject_worker(record, 2)
 
-    first, second = explained(record.cluster)
+    first, second, _ = explained(record.cluster)
 
     assert first.cause == second.cause
     assert examined.count(changed) == expected

@@ -18,6 +18,7 @@ other jobs are not followed. `shared_pass.py` leads many waits through the log a
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
+from functools import cached_property
 from itertools import takewhile
 from typing import Final, NamedTuple
 
@@ -31,7 +32,7 @@ from ganger.audit.periods.exposure import Reach
 from ganger.audit.periods.recorded_lists import RecordedLists
 from ganger.audit.periods.sweep import BURST_US, Sweep
 from ganger.domain import events as ev
-from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.state.state import State
 from ganger.history.history import MAX_PAUSE_US
 from ganger.history.times.decisions import end_of_decision, start_of_decision
@@ -58,6 +59,7 @@ class Wait(NamedTuple):
 
     `case_in` returns the job's Case in a State at a time; None if the job is absent. The wait is cut from
     the last of its `bookmarks` on, and gets further ones.
+    Parts that begin after the time `needed_until` may be left out.
     """
 
     first: Moment
@@ -69,6 +71,7 @@ class Wait(NamedTuple):
     case_in: Callable[[State, int], Case | None]
     bookmarks: Bookmarks | None = None
     needs_blockers: bool = True
+    needed_until: int = LATEST
 
 
 @dataclass
@@ -142,7 +145,19 @@ class WaitFollower:
     def due(self) -> int:
         if self.joins_at is not None:
             return self.joins_at
+        if self._has_needed_parts:
+            return self._last_needed
         return self._wait.last if self._next is None else self._next.position
+
+    @property
+    def _has_needed_parts(self) -> bool:
+        """Whether only another job can still begin a part that is needed."""
+        needed = self._wait.needed_until
+        return needed < self._wait.until and (self._next is None or self._next.trigger.now > needed)
+
+    @cached_property
+    def _last_needed(self) -> int:
+        return min(self._sweep.times.position_at(self._wait.needed_until), self._wait.last)
 
     @property
     def listens(self) -> bool:
@@ -214,6 +229,8 @@ class WaitFollower:
         appointment = self._next
         if self.joins_at is not None:
             self._join(self.joins_at)
+        elif self._has_needed_parts:
+            self.is_done = True
         elif appointment is None:
             self._finish()
         else:

@@ -279,7 +279,7 @@ class WaitExaminer:
             if (job := jobs[rejection.position].outline) is not None:
                 own, index = waits[job], job.index_at(rejection.position, rejection.at)
                 if index in job.waits:
-                    own[index] = job.waits[index]
+                    own[index] = _up_to_last_rejection(own.get(index) or job.waits[index], rejection)
         with self._progress.going_on(self._cluster.log, waits, reading.final) as with_bookmarks:
             periods = reading.waits.periods_of(with_bookmarks, self._require_time)
         for rejection in (each for each in rejections if each.position not in self._explained):
@@ -337,6 +337,16 @@ class WaitExaminer:
         if found.is_repeatable:
             questions = (each.identity for each in sharing)
             reading.kept.keep(cause, *questions, until=settled + LOOK_AHEAD_US if is_final else LATEST)
+
+
+def _up_to_last_rejection(wait: Wait, asked: LoggedRejection) -> Wait:
+    """Return a wait that is cut only until the causes of its rejections are final."""
+    if wait.needed_until == LATEST:
+        last = max(
+            (each.at for each in wait.triggers.rejections_in(wait.first.position - 1, wait.last)), default=0
+        )
+        wait = wait._replace(needed_until=last + LOOK_AHEAD_US)
+    return wait._replace(needed_until=max(wait.needed_until, asked.at + LOOK_AHEAD_US))
 
 
 def _recall_causes(rejections: Sequence[LoggedRejection], reading: _Reading) -> dict[int, _Cause]:
