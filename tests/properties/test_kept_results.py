@@ -1,6 +1,7 @@
 """No answer depends on the kept results, whatever has happened to them or to the log."""
 
 from contextlib import closing
+from functools import partial
 from random import Random
 from unittest.mock import patch
 
@@ -13,10 +14,14 @@ from ganger.audit.all_periods.shared_list import SharedPeriodList
 from ganger.audit.periods import examination
 from ganger.audit.rejection_causes.waits import WaitExaminer
 from ganger.audit.rejections import RejectionFilter, find_rejections
+from ganger.domain.kube.times import SECOND
 from ganger.exporting.retention import prune
 from ganger.store.tables import examinations
 from ganger.worker.cluster_view import ClusterView
+from support.objects.build import node, pod
 from support.questions.lives import life_in_story
+from support.running import whole_node_jobs
+from support.running.advising import Advising, refused
 from support.running.whole_node_jobs import Recorded, Scheduled, play
 from support.stores.empty_store import open_new_store
 from support.stores.kept_results import without_kept_results
@@ -49,6 +54,13 @@ def assert_answers_are_fresh(world):
     assert answers(new_process(world)) == fresh
     assert answers(world.cluster) == fresh
     return fresh
+
+
+def larger_node(usual, name, **options):
+    """Return a node whose further GPU starts no job, but changes the figures of each cause."""
+    made = usual(name, **options)
+    made["status"]["allocatable"]["nvidia.com/gpu"] = "9"
+    return made
 
 
 def rows_of(store):
@@ -93,16 +105,18 @@ def test_growing_log_with_a_partly_lost_cache_and_a_prune(tmp_path, kind, policy
 
 @pytest.mark.parametrize("seed", range(rounds(1, ci=2, full=30)))
 @each_world
-def test_results_of_another_history_are_not_used(tmp_path, kind, policy, seed):
-    """A store that went back and then went on has the same jobs, positions and times with other events."""
+def test_results_of_another_history_are_not_used(tmp_path, monkeypatch, kind, policy, seed):
+    """A store that went back and then went on can have the same jobs, positions and times, on other nodes."""
     with (
         closing(open_new_store(tmp_path / "a.db")) as lost,
         closing(open_new_store(tmp_path / "b.db")) as store,
     ):
-        before, world = kind(lost, policy), kind(store, policy)
+        before = kind(lost, policy)
         play(before, Random(seed), steps=8)
         answers(before.cluster)
-        play(world, Random(seed + 1), steps=8)
+        monkeypatch.setattr(whole_node_jobs, "gpu_node", partial(larger_node, whole_node_jobs.gpu_node))
+        world = kind(store, policy)
+        play(world, Random(seed), steps=8)
         with store.write_transaction() as connection:
             connection.execute(insert(examinations), rows_of(lost))
 
@@ -138,3 +152,16 @@ def test_new_process_examines_nothing_again(store):
     prune(world.cluster, world.cluster.position // 2)
     with store.read_transaction() as connection:
         assert connection.scalar(select(func.count()).select_from(examinations)) == 0
+
+
+def test_cause_of_a_rejection_is_not_kept_before_it_is_final(sqlite_store):
+    """A recorder can see a verdict just before the change that has led to it."""
+    record = Advising(sqlite_store, node("n1", cpu="8"))
+    record.see(pod("big", cpu="4"), after_us=600 * SECOND)
+    record.see(refused(pod("big", cpu="4")), after_us=SECOND // 10)
+    early = rejections(record.cluster).items
+
+    record.see(node("n1", cpu="2"), after_us=SECOND // 10)
+
+    late = assert_answers_are_fresh(record)[0].items
+    assert early[0].cause.code != late[0].cause.code
