@@ -69,8 +69,7 @@ class OpenedCluster(ClusterQuestions, NotASequence):
         with self._open_quietly() as cluster:
             if not isinstance(moment, int):
                 resolved = parse_moment_option(cluster, to_moment_argument(moment, "moment"), "moment")
-                assert resolved is not None
-                moment = resolved.position
+                moment = cluster.position if resolved is None else resolved.position
             return cluster.state_at(moment)
 
     def events_after(self, place: int | str) -> EventReader:

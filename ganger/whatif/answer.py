@@ -67,6 +67,8 @@ class WhatIf(WhatIfPart, frozen=True, kw_only=True):
     """What the change does to each object: its subject, a space and one word, such as `Node/n1 drained`."""
     changed_objects: tuple[ChangedObject, ...] = ()
     """The items of `changes`, in parts."""
+    configured_until: str | UnsetType = UNSET
+    """When the log's own configuration has ended the given one, in RFC 3339. Left out if it has not."""
     recorded: ComparedWithLog | None
     """How the unchanged fork compares with the log. None for a fork of the current state."""
     compared: int

@@ -28,7 +28,7 @@ def harms_beyond(result: WhatIf, max_delay_us: int) -> list[Harm]:
 
 def is_verdict_certain(result: WhatIf) -> bool:
     """Return False if a job may be harmed that `harms_beyond` does not name."""
-    if not result.complete or result.next_runs_cut_off or result.cannot_tell:
+    if not result.complete or result.next_runs_cut_off or result.cannot_tell or result.configured_until:
         return False
     if result.drain is not None and result.drain.unfinished:
         return False

@@ -154,6 +154,7 @@ def whatif(
     ended = jobs_ended_for_good(differences, evicted := drained.evicted if drained else (), without)
     assumed = _assumptions(outcomes, differences, forks, has_later_admissions=bool(kueue and recorded))
     objects = tuple(map(_changed_object, outcomes))
+    overridden = changed.requests.first_configuration
     answer = WhatIf(
         fork=LogMoment(position=moment.position, time=rfc3339_micro(start)),
         until=rfc3339_micro(max(fork.clock.now() for fork in forks)),
@@ -161,6 +162,7 @@ def whatif(
         damaged_at=UNSET if damage is None else damage.position,
         changes=tuple(f"{each.subject} {each.change}" for each in objects),
         changed_objects=objects,
+        configured_until=rfc3339_micro(overridden) if configures and overridden is not None else UNSET,
         recorded=recorded,
         compared=len(compared),
         differences=tuple(differences),

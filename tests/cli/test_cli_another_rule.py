@@ -82,6 +82,9 @@ def test_later_configuration_of_the_log_ends_the_given_one(memory_cluster, confi
     memory_cluster.apply(job("second", 1)).wait(60)
 
     assert "which ends this configuration" in " ".join(ganger.out("replay", "--config", "gpu").split())
+    gate = ganger("whatif", "--at", "0", "--config", "gpu", "--max-delay", "1h")
+    assert gate.code == 2
+    assert "the log's own configuration ends this one" in gate.err
 
 
 @pytest.mark.usefixtures("configs")

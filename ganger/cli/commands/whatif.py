@@ -189,12 +189,11 @@ def _report_gate(result: WhatIf, max_delay: str) -> int:
     """Print the verdict of `--max-delay`, and return the exit code."""
     # In a simulation that was cut short, a job may only seem not to start.
     harms = harms_beyond(result, parse_duration_us(max_delay)) if result.complete else []
-    is_certain = is_verdict_certain(result)
-    for sentence in describe_gate(harms, max_delay, is_certain=is_certain):
+    for sentence in describe_gate(result, harms, max_delay):
         print_note(sentence)
     if harms:
         return 1
-    return 0 if is_certain else 2
+    return 0 if is_verdict_certain(result) else 2
 
 
 def _manifests_to_apply(settings: Settings, files: tuple[str, ...], *, recursive: bool) -> Manifests:

@@ -6,12 +6,13 @@ from typing import Final
 
 from ganger.cli.text.lines import Cell, TextLines, join_truncated
 from ganger.cli.text.tables import add_table
-from ganger.domain.kube.times import parse_rfc3339, rfc3339
+from ganger.domain.kube.times import parse_rfc3339, rfc3339, truncate_to_seconds
 from ganger.domain.kube.wording import by_count, count_noun
 from ganger.interpreting.describing.figures.references import format_subject
 from ganger.text.ages import format_two_units
 from ganger.whatif.affected_jobs import JobDifference, notable_shift_us
-from ganger.whatif.harm_gate import Harm, HarmKind
+from ganger.whatif.answer import WhatIf
+from ganger.whatif.harm_gate import Harm, HarmKind, is_verdict_certain
 from ganger.whatif.namespace_totals import NamespaceTotals
 
 MOST_LISTED: Final = 5
@@ -117,7 +118,7 @@ def _effects_on(job: JobDifference) -> Iterator[str]:
         yield "runs fewer Pods"
 
 
-def describe_gate(harms: Sequence[Harm], max_delay: str, *, is_certain: bool) -> Iterator[str]:
+def describe_gate(result: WhatIf, harms: Sequence[Harm], max_delay: str) -> Iterator[str]:
     """Yield the verdict of `--max-delay`: a sentence for each kind of harm, or one without harm."""
     phrases = {
         HarmKind.NO_START: "would not start",
@@ -129,7 +130,10 @@ def describe_gate(harms: Sequence[Harm], max_delay: str, *, is_certain: bool) ->
             yield f"--max-delay fails: {join_truncated(jobs, what='jobs')} {phrase}"
     if harms:
         return
-    if is_certain:
+    if is_verdict_certain(result):
         yield f"--max-delay passes: no job would start over {max_delay} later, not start, or be stopped more"
+    elif result.configured_until:
+        end = truncate_to_seconds(result.configured_until)
+        yield f"Cannot tell whether --max-delay passes: the log's own configuration ends this one at {end}"
     else:
         yield "Cannot tell whether --max-delay passes, because the result is not known for all jobs"
