@@ -51,7 +51,9 @@ from ganger.api.schemas import Status, schema_ref
 from ganger.api.suggestions import add_wrong_path_handlers
 from ganger.api.tenants.answers import TenantFilter
 from ganger.api.url_parameters import reject_unknown_parameters
+from ganger.domain.nodes.plugins.installed import set_plugin_loader
 from ganger.domain.scheduler_version import VERSION
+from ganger.worker.load_plugins import load_installed_plugin
 
 _DESCRIPTION = """
 Kubernetes' paths, bodies and error objects for its kinds. ganger's own routes are under `/ganger/v1`.
@@ -122,6 +124,7 @@ def create_app(
         redoc_url=None,
         redirect_slashes=False,
     )
+    set_plugin_loader(load_installed_plugin)
     attach_clusters(app, clusters, policy or AccessPolicy())
     app.state.title = title
     ganger_routers = (

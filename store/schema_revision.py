@@ -172,13 +172,17 @@ def _compatibility_ctes(connection: Connection) -> list[str]:
             columns = ", ".join(
                 quote(column.name)
                 if column.name in has
-                else f"CAST({_default_value_sql(column)} AS "
-                f"{column.type.compile(connection.dialect).split()[0]})"
+                else f"CAST({_default_value_sql(column)} AS {_type_sql(column, connection)})"
                 f" AS {quote(column.name)}"
                 for column in wanted.columns
             )
             ctes.append(f"{name} AS (SELECT {columns} {f'FROM {schema}{name}' if has else 'WHERE 1 = 0'})")
     return ctes
+
+
+def _type_sql(column: Column[Any], connection: Connection) -> str:
+    """Return the column's type as CAST takes it, which is without a collation."""
+    return column.type.compile(connection.dialect).partition(" COLLATE ")[0]
 
 
 def _default_value_sql(column: Column[Any]) -> str:

@@ -22,10 +22,12 @@ from ganger.cli.source.flags import (
     normalize_boolean_flags,
 )
 from ganger.domain.errors import GangerError
+from ganger.domain.nodes.plugins.installed import set_plugin_loader
 from ganger.domain.scheduler_version import VERSION
 from ganger.questions.errors import format_os_error
 from ganger.questions.settings import DEFAULT_CLUSTER, DEFAULT_STORE, ObservedCluster, Settings
 from ganger.tables.unsafe_characters import replace_unsafe_characters
+from ganger.worker.load_plugins import load_installed_plugin
 lazy from ganger.cli.console import StderrDisplay
 lazy from ganger.domain.kube.wording import nearest_name
 lazy from ganger.questions.notes import set_display
@@ -223,6 +225,7 @@ def _kubectl_default_cluster(context: click.Context) -> ObservedCluster | None:
 
 def run(arguments: Sequence[str], program: str = "ganger") -> int:
     """Run a command line and return its exit code. `program` is the name in help and errors."""
+    set_plugin_loader(load_installed_plugin)
     try:
         with ganger.make_context(program, list(arguments)) as context:
             code = ganger.invoke(context)

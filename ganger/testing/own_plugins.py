@@ -7,7 +7,7 @@ from pkgutil import resolve_name
 from typing import NamedTuple
 
 from ganger.domain.events import SchedulerConfigured
-from ganger.domain.nodes.plugins.installed import install, installed
+from ganger.domain.nodes.plugins.installed import install, installed, set_plugin_loader
 from ganger.replay.sources import ReplaySource
 from ganger.testing.lines import events_of, initial_state_of
 from ganger.worker.load_plugins import load_installed_plugin
@@ -47,7 +47,8 @@ def unpackaged_plugins_in_log(source: ReplaySource) -> list[OwnPlugin]:
 
 
 def install_plugins(plugins: Iterable[OwnPlugin]) -> None:
-    """Make `plugins` available in this process."""
+    """Make `plugins` and those of installed packages available in this process."""
+    set_plugin_loader(load_installed_plugin)
     for name, folder in plugins:
         if folder and folder not in sys.path:
             sys.path.append(folder)

@@ -1,6 +1,6 @@
 """Filters and scores of other packages, which a configuration adds to those of `registry`.
 
-Nothing is loaded here. The package `ganger` sets with `set_plugin_loader` how a plugin is loaded, once a
+Nothing is loaded here. The caller sets with `set_plugin_loader` how a plugin is loaded, once a
 configuration, a decision or an explanation needs it. So this module must stay quick to import.
 """
 
