@@ -10,11 +10,6 @@ Each name is imported when it is first used, since every `ganger` command import
 To read the code, start with `domain/`. docs/architecture.md leads to each part.
 """
 
-from ganger.domain.nodes.plugins.installed import set_plugin_loader as _set_plugin_loader
-from ganger.worker.load_plugins import load_installed_plugin as _load_installed_plugin
-
-_set_plugin_loader(_load_installed_plugin)  # here, so that every way into ganger finds the same plugins
-
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     __version__: str
@@ -94,6 +89,10 @@ if not TYPE_CHECKING:  # else a type checker would accept any name
         from importlib import import_module
 
         if name in _MODULES:
+            from ganger.domain.nodes.plugins.installed import set_plugin_loader
+            from ganger.worker.load_plugins import load_installed_plugin
+
+            set_plugin_loader(load_installed_plugin)  # so that every name finds the same plugins
             return getattr(import_module(_MODULES[name]), name)
         if name in _PUBLIC_SUBMODULES:
             return import_module(f"ganger.{name}")

@@ -12,6 +12,7 @@ from ganger.domain import events as ev
 from ganger.domain.cycle import decide
 from ganger.domain.events.envelope import SCHEDULER, Draft, canonical_json
 from ganger.domain.events.upcasters import encode_event_for_append
+from ganger.domain.nodes.plugins.installed import set_plugin_loader
 from ganger.domain.reducer import fold
 from ganger.domain.state.state import State
 from ganger.library.arguments import When
@@ -24,6 +25,7 @@ from ganger.testing.manifests import Manifest, key_of
 from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
 from ganger.worker.cluster_view import ClusterView
 from ganger.worker.cycle_worker import count_steps_until_livelock
+from ganger.worker.load_plugins import load_installed_plugin
 lazy from ganger.testing.temporary_store import temporary_store
 lazy from ganger.why.answer.explanation import Explanation
 
@@ -65,6 +67,7 @@ class MemoryLog(ClusterQuestions):
     """
 
     def __init__(self, *manifests: Manifest) -> None:
+        set_plugin_loader(load_installed_plugin)
         self.events: list[ev.Event] = []
         self.batches: list[int] = []
         """The position of the first event of each batch."""
