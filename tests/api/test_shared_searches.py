@@ -267,7 +267,7 @@ def test_search_gives_way_but_never_while_it_has_the_lock_of_the_cluster(api, he
     lock = api.served.cluster.lock
     had_lock = set()
 
-    def look_with_lock(period, operations, search):
+    def look_with_lock(period, operations, search, past):
         with lock:
             search.is_late()
         return ()

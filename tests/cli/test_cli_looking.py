@@ -30,6 +30,7 @@ GANGS = {
     "full-rack": "vision/allreduce",
     "part-too-big": "agents/ray-head",
     "ran-yesterday": "lab/nightly",
+    "scattered": "research/pretrain",
     "slow-to-end": "prod/chat-serving",
     "too-few-gpus": "research/llama-pretrain",
 }

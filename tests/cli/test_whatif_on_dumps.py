@@ -4,7 +4,7 @@ from ganger.cli.main import run
 from ganger.counterfactuals import search_budget
 from ganger.domain.events import PodDeleted
 from ganger.trial.trial import Trial
-from ganger.whatif import whatif
+from ganger.whatif import changed_forks
 from support.paths import DATA, REPO
 
 COPIES = DATA / "copies"
@@ -36,7 +36,7 @@ def test_impossible_event_in_a_search_is_shown_as_a_fault_of_ganger(ganger, monk
 def test_impossible_event_in_a_fork_does_not_blame_the_file(monkeypatch, capsys):
     monkeypatch.delenv("GANGER_TRACEBACK", raising=False)
     monkeypatch.setattr(
-        whatif, "count_succeeded_members", lambda fork: fork.cluster.append(IMPOSSIBLE, actor="user")
+        changed_forks, "count_succeeded_members", lambda fork: fork.cluster.append(IMPOSSIBLE, actor="user")
     )
     assert run(BLOCKED) == 2
     error = capsys.readouterr().err

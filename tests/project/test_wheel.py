@@ -192,7 +192,7 @@ def test_the_python_examples_run_from_the_wheel(installed: Path, project: Path) 
         "    print(cluster.whatif(add_nodes={'a100-1': 2}).jobs[0].effect)\n"
     )
     assert _run_python(installed, project, "-c", example).split() == ["Unschedulable", "starts"]
-    (example,) = python_blocks(REPO / "docs/python.md")
+    example = python_blocks(REPO / "docs/python.md")[0]
     first, attempt, *_, last = _run_python(installed, project, "-c", example).splitlines()
     assert (first.split()[0], attempt, last) == ("Unschedulable", "33 unschedulable", "True")
 

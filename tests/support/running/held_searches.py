@@ -18,11 +18,11 @@ class HeldSearches:
         self._released = threading.Event()
         find_victims = listing._find_victims
 
-        def find_and_hold(period, operations, search):
+        def find_and_hold(period, operations, search, past):
             self.threads.append(threading.current_thread())
             released = self._released
             is_held = self.holds
-            yield from find_victims(period, operations, search)
+            yield from find_victims(period, operations, search, past)
             if is_held:
                 search.on_progress("last things", 1, 2)
                 self._arrived.release()
