@@ -9,7 +9,7 @@ from os import PathLike, fspath
 from ganger.history.times.written_times import format_in_utc
 from ganger.interpreting.admission.given_objects import ManifestOrModel, ObjectModel, as_manifest
 from ganger.questions.errors import CannotDo, format_os_error
-from ganger.questions.manifest_files import PastedText
+from ganger.questions.manifest_files import Manifests, PastedText, read_configuration
 from ganger.questions.moments import normalize_moment
 from ganger.questions.notes import collect_notes, print_logs_as_notes
 
@@ -53,6 +53,14 @@ def to_manifest_inputs(given: ManifestSource | Iterable[ManifestSource], name: s
     if isinstance(given, str | PathLike | Mapping | ObjectModel):
         return [_to_manifest_input(given, name)]
     return [_to_manifest_input(each, f"{name}[{index}]") for index, each in enumerate(given)]
+
+
+def to_configuration(given: ManifestSource) -> Manifests:
+    """Read the argument `configuration`. Raises CannotDo unless it is exactly one document."""
+    inputs = to_manifest_inputs(given, "configuration")
+    if len(inputs) != 1:
+        raise CannotDo(f"a configuration must be one document, not {len(inputs)}")
+    return read_configuration(inputs[0])
 
 
 def _to_manifest_input(source: ManifestSource, name: str) -> str | PastedText:

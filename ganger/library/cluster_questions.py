@@ -16,13 +16,13 @@ from ganger.library.arguments import (
     When,
     as_name_tuple,
     silence_cli_output,
+    to_configuration,
     to_manifest_inputs,
     to_moment_argument,
 )
 from ganger.library.habits import NamesRightForm
 from ganger.questions.errors import CannotDo
 from ganger.questions.local_questions import LocalQuestions
-from ganger.questions.manifest_files import read_configuration
 from ganger.questions.moments import parse_moment_option
 from ganger.questions.notes import collect_notes
 from ganger.questions.settings import DEFAULT_CLUSTER, DEFAULT_NAMESPACE, DEFAULT_STORE, Settings
@@ -280,10 +280,9 @@ class ClusterQuestions(NamesRightForm, ABC):
         home, added = namespace or self._namespace, add_nodes or {}
         with self._locked_backend() as questions:
             applied, deleted = to_manifest_inputs(manifests, "manifests"), as_name_tuple(delete)
-            config = None if configuration is None else to_manifest_inputs(configuration, "configuration")[0]
             changes = RequestedChanges(
                 namespace=home,
-                config=None if config is None else read_configuration(config),
+                config=None if configuration is None else to_configuration(configuration),
                 delete=parse_named_targets(deleted, home, parse_kind_to_delete) if deleted else (),
                 apply=read_change_manifests(self._settings, applied)
                 if applied and dry_run == "none"
@@ -348,7 +347,7 @@ class ClusterQuestions(NamesRightForm, ABC):
             raise CannotDo("against_current does not go with a configuration")
         with self._locked_backend() as questions:
             if configuration is not None:
-                config = read_configuration(to_manifest_inputs(configuration, "configuration")[0])
+                config = to_configuration(configuration)
                 return replay_under(questions.cluster, config, _parse_period(since, until))
             require_log(questions.cluster)
             log = questions.cluster.log

@@ -108,6 +108,14 @@ def test_python_gives_the_answer_of_the_command(spread, ganger):
     assert printed["difference"]["with"]["binds"] == {"default/second": "n1"}
 
 
+@pytest.mark.parametrize("question", ["replay", "whatif"])
+@pytest.mark.parametrize("given", [[], [GPU, configuration()]], ids=["none", "two"])
+def test_python_takes_exactly_one_configuration(question, given):
+    refusal = pytest.raises(library.GangerError, match=f"one document, not {len(given)}")
+    with library.open(SCATTERED) as cluster, refusal:
+        getattr(cluster, question)(configuration=given)
+
+
 @pytest.mark.usefixtures("configs")
 @pytest.mark.parametrize(
     ("words", "code", "verdict"),
