@@ -224,14 +224,8 @@ def test_a_slow_reader_keeps_no_transaction_open(postgres_store: Store, admin: p
 # Lost connections
 
 
-@pytest.mark.slow(one_in=2)
-@pytest.mark.parametrize("events", [1, MANY])
-def test_append_knows_whether_it_is_stored_wherever_the_connection_is_cut(
-    postgres_url: str, open_with: Callable[..., Store], events: int
-) -> None:
-    """Before it is sent, in the middle, and after it was committed but before that was heard."""
-    host = make_url(postgres_url).query["host"]
-    assert isinstance(host, str)
+def cut_an_append_everywhere(host: str, open_with: Callable[..., Store], events: int) -> set[str]:
+    """Cut one append after each number of pieces, check what is stored, and return the outcomes."""
     outcomes = set()
     with CuttableProxy(host) as way:
         log = EventLog(open_with(host=way.folder), "default")
@@ -248,9 +242,25 @@ def test_append_knows_whether_it_is_stored_wherever_the_connection_is_cut(
             assert (appended.first, appended.last) == (before + 1, before + events)
             if way.cuts <= pieces:
                 break  # the whole conversation is shorter
-        assert outcomes == {"rolled back", "committed", "not cut"}
         log.store.close()
     assert verify_log(EventLog(open_with(), "default"), deep=True).position == appended.last
+    return outcomes
+
+
+@pytest.mark.slow(one_in=2)
+@pytest.mark.parametrize("events", [1, MANY])
+def test_append_knows_whether_it_is_stored_wherever_the_connection_is_cut(
+    postgres_url: str, open_with: Callable[..., Store], events: int
+) -> None:
+    """Before it is sent, in the middle, and after it was committed but before that was heard."""
+    host = make_url(postgres_url).query["host"]
+    assert isinstance(host, str)
+    wanted, outcomes = {"rolled back", "committed", "not cut"}, set()
+    for _ in range(5):  # on a busy machine, the number of pieces varies, so a round can miss the last one
+        outcomes |= cut_an_append_everywhere(host, open_with, events)
+        if outcomes == wanted:
+            break
+    assert outcomes == wanted
 
 
 @pytest.mark.slow(one_in=2)
