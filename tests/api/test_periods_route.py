@@ -366,5 +366,5 @@ def test_activity_selects_the_waits_and_wide_adds_their_figures(api, live, read)
     (item,) = read("activity=waiting&wide=true")["items"]
 
     assert item["job"] == "PodGroup/default/short"
-    assert item["wide"] == {"seconds": 780, "teardown": False, "gpus": 8, "queue": None}
+    assert item["wide"] == {"seconds": 780, "teardown": False, "merged": False, "gpus": 8, "queue": None}
     assert api.client.get(f"{PERIODS}?activity=wait").status_code == 400
