@@ -99,8 +99,6 @@ def summarize_effects_by_job(
         starts = without.start_of(key), changed.start_of(key)
         shift = _start_shift_us(starts, (_first_binding(before), _first_binding(after)))
         effects = tuple(_effects_on_job(before, after, shift or 0, placed=len(new), lost=lost[job]))
-        is_new_and_waits = not before and _unbound_pod_count(after) > 0 and _first_binding(after) is None
-        misses_first_start = starts[1] is None and (starts[0] is not None or is_new_and_waits)
         added_stops = changed.count_stops(key) - without.count_stops(key)
         misses_restart = added_stops <= 0 and _misses_restart(key, forks, after)
         yield JobDifference(
@@ -115,7 +113,7 @@ def summarize_effects_by_job(
             waiting=_unbound_pod_count(after),
             because=None if job in failed else because.get(job),
             start_shift_us=shift,
-            misses_start=misses_first_start or misses_restart,
+            misses_start=_misses_first_start(starts, before, after) or misses_restart,
             added_stops=added_stops,
             superseded=key.superseded or UNSET,
         )
@@ -124,6 +122,15 @@ def summarize_effects_by_job(
 def jobs_of(entity: RunKey, forks: Iterable[ForkJobs]) -> set[RunKey]:
     """Return the jobs of a group or single Pod in any of the `forks`."""
     return {job for fork in forks for job in fork.jobs.get(entity, ())}
+
+
+def _misses_first_start(
+    starts: Sequence[int | None], before: Sequence[EntityOutcome], after: Sequence[EntityOutcome]
+) -> bool:
+    """Return whether a job starts only without the change, or comes with the change and does not start."""
+    without, changed = starts
+    is_new_and_waits = not before and _unbound_pod_count(after) > 0 and _first_binding(after) is None
+    return changed is None and (without is not None or is_new_and_waits)
 
 
 def _misses_restart(job: RunKey, forks: Sequence[ForkJobs], after: Sequence[EntityOutcome]) -> bool:
