@@ -70,11 +70,13 @@ class WatchBegan(NamedTuple):
     """The server has accepted a watch, at a time in microseconds.
 
     `has_caught_up` is True once all changes made before the reflector started have been delivered.
+    `version` is the resourceVersion after which the watch begins.
     """
 
     scope: Scope
     at: int
     has_caught_up: bool = False
+    version: str = ""
 
 
 class WatchBroke(NamedTuple):

@@ -7,6 +7,7 @@ next one goes on where the log ends. While the store is away, the loop waits, an
 import logging
 import time
 from collections.abc import Callable, Container, Iterable, Sequence
+from contextlib import closing
 from functools import partial
 from http import HTTPStatus
 from threading import Event as Flag
@@ -52,8 +53,9 @@ from ganger.record.arrivals import (
     WatchBroke,
 )
 from ganger.record.autoscaler_follower import AutoscalerFollower
-from ganger.record.change_sorter import TICK_S, ChangeSorter
+from ganger.record.change_sorter import SCHEDULER_BURST_S, TICK_S, ChangeSorter
 from ganger.record.clock_check import ClockCheck
+from ganger.record.dependencies import DependencyReader
 from ganger.record.gaps import MIN_GAP_US, SETTLE_US, GapTracker
 from ganger.record.handover import (
     SchedulerHook,
@@ -72,6 +74,7 @@ from ganger.sources.api_server.errors import RequestRefused
 from ganger.sources.api_server.identity import fetch_cluster_uid, fetch_minor_version
 from ganger.sources.api_server.lists import Collection
 from ganger.sources.api_server.watches import fetch_resource_version
+from ganger.sources.http_client.bursts import PAUSE_S
 from ganger.store.errors import (
     ClockWrong,
     StoreError,
@@ -181,7 +184,9 @@ class Recorder:
             now=self._now,
             versions=versions,
             awaited=self._awaited,
+            burst_s=PAUSE_S if hook is None else SCHEDULER_BURST_S,
         )
+        self._dependencies = DependencyReader(client.clone(), self._reflectors.watched_kind)
         self._reflectors.minor = minor
         self._tick_s = TICK_S
         self._stopped = Flag()
@@ -212,6 +217,8 @@ class Recorder:
                     log.warning("%s no longer counts as a GPU, since --gpu-resource does not name it", name)
             self.commit_events([replace(observed, gpu_resources=self._gpu_resources)])
         self._reflectors.start(self._collections, discover_every_s)
+        if self._hook is not None:
+            self._reflectors.start_thread("dependencies", self._read_for_new_pods)
         try:
             with self._autoscaler.running(discover_every_s):
                 while not self._stopped.is_set() and self._reflectors.failure is None:
@@ -307,6 +314,11 @@ class Recorder:
             return []
         incomplete = tuple(sorted({scope.resource}.symmetric_difference(before.incomplete)))
         return [replace(state.observed, scope=replace(before, incomplete=incomplete))]
+
+    def _read_for_new_pods(self) -> None:
+        with closing(self._dependencies):
+            while self._sorter.read_for_new_pods(self._dependencies.read):
+                pass
 
     def _run_loop_turn(self) -> None:
         arrivals, oldest = self._sorter.take(self._tick_s)

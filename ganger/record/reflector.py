@@ -51,6 +51,7 @@ from ganger.sources.api_server.watches import (
     watch,
     watch_list,
 )
+from ganger.sources.http_client.bursts import PAUSE_S
 
 CATCH_UP_TIMEOUT_S: Final = 1
 CATCH_UP_READ_TIMEOUT_S: Final = 5
@@ -69,7 +70,7 @@ class Reflector:
 
     `identity` is the UID of kube-system, or empty if unknown. `now` returns the time in microseconds. With
     `catches_up` set, it signals when it is up to date: by a WatchBegan, or by a new list if a watch fails
-    first.
+    first. `burst_s` is the pause between two reads of a watch.
     """
 
     def __init__(
@@ -82,6 +83,7 @@ class Reflector:
         now: Callable[[], int],
         version: str = "",
         catches_up: bool = False,
+        burst_s: float = PAUSE_S,
     ) -> None:
         self.client = client
         self.collection = collection
@@ -93,6 +95,7 @@ class Reflector:
         self._heard_at = now()
         self._is_version_trusted = False
         self._is_behind = catches_up
+        self._burst_s = burst_s
         self._has_watch_list = True
         self._do_watches_end = True
         self._has_page_failed = False
@@ -167,17 +170,13 @@ class Reflector:
             return
         self._report_if_caught_up(0 < newest == reached)
         if self._is_behind:
-            events = watch(
-                self.client, self.collection, self.version, CATCH_UP_TIMEOUT_S, CATCH_UP_READ_TIMEOUT_S
-            )
+            events = self._start_watch(CATCH_UP_TIMEOUT_S, CATCH_UP_READ_TIMEOUT_S)
         else:
             patience_s = MAX_SILENCE_S if self._do_watches_end else math.inf
             timeout_s = random.choice(WATCH_TIMEOUTS_S)
-            events = self._end_if_only_quiet(
-                watch(self.client, self.collection, self.version, timeout_s, patience_s)
-            )
+            events = self._end_if_only_quiet(self._start_watch(timeout_s, patience_s))
         self._heard_at, self._is_version_trusted = self._now(), False
-        self._put(WatchBegan(self._scope, self._heard_at))
+        self._put(WatchBegan(self._scope, self._heard_at, version=self.version))
         idle_since = self._now()
         for event in events:
             self._heard_at = self._now()
@@ -193,6 +192,9 @@ class Reflector:
         self._report_if_caught_up(self._now() - idle_since >= SILENCE_US)
         self._put(WatchBroke(self._scope, self._now(), "unreachable"))
 
+    def _start_watch(self, timeout_s: int, patience_s: float) -> Iterator[WatchEvent]:
+        return watch(self.client, self.collection, self.version, timeout_s, patience_s, self._burst_s)
+
     def _end_if_only_quiet(self, events: Iterator[WatchEvent]) -> Iterator[WatchEvent]:
         """Yield `events`. Their silence is no error if nothing has changed, and no watch ends on time."""
         try:
@@ -206,9 +208,7 @@ class Reflector:
         """Whether a watch of one second, on a new connection, is accepted but has no change and no end."""
         try:
             with closing(self.client):
-                events = watch(
-                    self.client, self.collection, self.version, CATCH_UP_TIMEOUT_S, CATCH_UP_READ_TIMEOUT_S
-                )
+                events = self._start_watch(CATCH_UP_TIMEOUT_S, CATCH_UP_READ_TIMEOUT_S)
                 next((event for event in events if event.seen is not None), None)
         except ClusterError as error:  # the next watch meets any other error again, and reports it
             return isinstance(error, StreamStalled)

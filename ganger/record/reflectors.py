@@ -6,8 +6,10 @@ from contextlib import closing
 from threading import Event, Thread
 from typing import Final, NamedTuple
 
+from ganger.domain.kube.kinds import Kind
 from ganger.interpreting.workloads.jobs.job_kind import JobKind
 from ganger.interpreting.workloads.needed_kinds import needed_api_groups, needed_kinds
+from ganger.record.advising import affects_scheduling
 from ganger.record.arrivals import Arrival, ListBegan, ListEnded, Scope, WatchBroke
 from ganger.record.reflector import Reflector
 from ganger.sources.api_server.client import ApiClient
@@ -15,6 +17,7 @@ from ganger.sources.api_server.discovery import served_kinds
 from ganger.sources.api_server.errors import ClusterError
 from ganger.sources.api_server.identity import fetch_minor_version
 from ganger.sources.api_server.lists import Collection
+from ganger.sources.http_client.bursts import PAUSE_S
 
 DISCOVER_EVERY_S: Final = 30.0
 LIST_ORDER_TIMEOUT_S: Final = 30.0
@@ -65,6 +68,7 @@ class Reflectors:
         now: Callable[[], int],
         versions: Mapping[Scope, str],
         awaited: frozenset[Scope] = frozenset(),
+        burst_s: float = PAUSE_S,
     ) -> None:
         self.failure: Exception | None = None
         self.minor = 0
@@ -76,6 +80,8 @@ class Reflectors:
         self._now = now
         self._versions = dict(versions)
         self._awaited = awaited
+        self._burst_s = burst_s
+        self._kinds: dict[tuple[str, str], Kind] = {}
         self._running: dict[Scope, _ReflectorThread] = {}
         self._missing: set[Scope] = set()
         self._discovered_at: int | None = None
@@ -84,7 +90,11 @@ class Reflectors:
     def start(self, collections: Sequence[Collection], discover_every_s: float) -> None:
         """Start watching `collections`, and the kinds that later discoveries find."""
         self._sync_reflectors(sorted(collections, key=lambda each: Scope.of(each) not in self._awaited))
-        self._discovery = self._start_thread("discovery", lambda: self._run_discovery_loop(discover_every_s))
+        self._discovery = self.start_thread("discovery", lambda: self._run_discovery_loop(discover_every_s))
+
+    def watched_kind(self, api_group: str, name: str) -> Kind | None:
+        """Return the kind as the API server serves it; None if it has no watch. Thread-safe."""
+        return self._kinds.get((api_group, name))
 
     def stop(self) -> None:
         """Stop all threads. The caller must first ensure that `put` no longer blocks."""
@@ -108,6 +118,7 @@ class Reflectors:
 
     def _sync_reflectors(self, collections: Sequence[Collection]) -> None:
         wanted = {Scope.of(collection): collection for collection in collections}
+        self._kinds = {(each.kind.group, each.kind.name): each.kind for each in collections}
         listed = Event()
         listed.set()
         for scope, collection in wanted.items():
@@ -132,6 +143,7 @@ class Reflectors:
             now=self._now,
             version=version,
             catches_up=scope in self._awaited,
+            burst_s=self._burst_s if affects_scheduling(scope) else PAUSE_S,
         )
         listed, stopped = Event(), Event()
 
@@ -149,7 +161,7 @@ class Reflectors:
             self._put(WatchBroke(scope, self._now(), "listing"))
         else:
             self._put(WatchBroke(scope, self._discovered_at, "undiscovered"))
-        self._running[scope] = _ReflectorThread(reflector, self._start_thread(scope.name, run), stopped)
+        self._running[scope] = _ReflectorThread(reflector, self.start_thread(scope.name, run), stopped)
         return after if version else listed
 
     def _remove_reflector(self, scope: Scope) -> None:
@@ -162,7 +174,9 @@ class Reflectors:
         self._put(ListBegan(scope))
         self._put(ListEnded(scope, ""))
 
-    def _start_thread(self, name: str, work: Callable[[], None]) -> Thread:
+    def start_thread(self, name: str, work: Callable[[], None]) -> Thread:
+        """Run `work` in a thread. Its error becomes `failure`."""
+
         def run() -> None:
             try:
                 work()

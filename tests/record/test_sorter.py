@@ -11,19 +11,20 @@ from ganger.interpreting.observing.observer import Observation
 from ganger.record.arrivals import Arrival, Changed, ListBegan, ListPart, Scope, WatchBegan
 from ganger.record.change_sorter import (
     EARLY_POD_DELAY_S,
-    JOBS,
+    LATE_WATCH_S,
     MAX_BUFFER_BYTES,
     REORDER_DELAY_S,
     TICK_S,
     ChangeSorter,
 )
+from ganger.record.dependencies import Reading
 from ganger.sources.api_server.watches import parse_pod_watch_line
-from ganger.sources.http_client.bursts import PAUSE_S
 from ganger.testing.manifests import pod
-from support.real_cluster.cluster import gang_labels
 
 PODS, NODES = Scope("pods", "Pod"), Scope("nodes", "Node")
 EVENTS, WORKLOADS = Scope("events", "Event"), Scope("workloads.kueue.x-k8s.io", "Workload")
+JOBS, GROUPS = Scope("jobs.batch", "Job"), Scope("podgroups.scheduling.k8s.io", "PodGroup")
+CLAIMS = Scope("resourceclaims.resource.k8s.io", "ResourceClaim")
 
 
 def changed(scope: Scope, version: object) -> Changed:
@@ -67,55 +68,45 @@ def pod_change(version, change="ADDED", metadata=None, status=None, **fields) ->
     return Changed(PODS, *parse_pod_watch_line(f"{line}\n".encode()))
 
 
-def other_change(scope: Scope, version, **metadata) -> Changed:
-    seen = Observation("MODIFIED", scope.api_group, scope.kind, {"metadata": {"name": "x", **metadata}})
+def other_change(scope: Scope, version, change="MODIFIED") -> Changed:
+    seen = Observation(change, scope.api_group, scope.kind, {"metadata": {"name": "x"}})
     return Changed(scope, str(version), seen)
 
 
-def owned_by(kind: str, api_version: str) -> dict:
-    return {"ownerReferences": [{"apiVersion": api_version, "kind": kind, "name": "x", "controller": True}]}
+CURRENT = Reading({}, is_complete=True)
 
 
-def released_early(*arrivals: Arrival, hurries_pods: bool = True) -> list[int]:
-    """The versions of the changes that a sorter releases while Nodes and Jobs are quiet."""
-    times = [0.0]
-    sorter = ChangeSorter(lambda: times[-1], hurries_pods=hurries_pods)
-    before = put_and_take(sorter, WatchBegan(NODES, 0), WatchBegan(JOBS, 0), *arrivals)
-    assert not any(isinstance(each, Changed) for each in before)
-    times.append(PAUSE_S + EARLY_POD_DELAY_S)
-    return [int(each.version) for each in put_and_take(sorter) if isinstance(each, Changed)]
+class Scheduler:
+    """A sorter that hurries Pods, in virtual time. The watches of Nodes and groups are quiet."""
 
+    def __init__(self, *arrivals: Arrival, reading: Reading | None = CURRENT) -> None:
+        self.now_s = 0.0
+        self.sorter = ChangeSorter(lambda: self.now_s, hurries_pods=True)
+        assert self.released(WatchBegan(NODES, 0), WatchBegan(GROUPS, 0, version="5"), *arrivals) == []
+        self.now_s = EARLY_POD_DELAY_S
+        if reading is not None:
+            self.sorter.read_for_new_pods(lambda *_: reading)
 
-OF_JOB = owned_by("Job", "batch/v1")
-
-
-@pytest.mark.parametrize(
-    "fields",
-    [
-        pytest.param({"group": "g"}, id="PodGroup"),
-        pytest.param({"labels": {"scheduling.x-k8s.io/pod-group": "g"}}, id="coscheduling"),
-        pytest.param({"labels": {"kueue.x-k8s.io/managed": "true"}}, id="Kueue"),
-        pytest.param({"annotations": {"scheduling.k8s.io/group-name": "g"}}, id="Volcano"),
-        pytest.param({"volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "c"}}]}, id="volume"),
-        pytest.param({"resourceClaims": [{"name": "d", "resourceClaimName": "c"}]}, id="device"),
-        pytest.param({"affinity": {"podAntiAffinity": {}}}, id="labels of Namespaces"),
-        pytest.param({"metadata": owned_by("StatefulSet", "apps/v1")}, id="StatefulSet"),
-        pytest.param({"metadata": owned_by("Job", "batch.volcano.sh/v1alpha1")}, id="Job of Volcano"),
-    ],
-)
-def test_new_pod_that_references_another_object_is_not_released_early(fields) -> None:
-    assert released_early(pod_change(10, **fields), other_change(JOBS, 11)) == []
+    def released(self, *arrivals: Arrival, at_s: float | None = None) -> list[int]:
+        self.now_s = at_s or self.now_s
+        taken = put_and_take(self.sorter, *arrivals)
+        return [int(each.version) for each in taken if isinstance(each, Changed)]
 
 
 @pytest.mark.parametrize(
     ("arrivals", "released"),
     [
         pytest.param([pod_change(10)], [10], id="single Pod"),
-        pytest.param([pod_change(10, labels=gang_labels("g", 2))], [10], id="gang of labels"),
         pytest.param(
             [pod_change(10), other_change(EVENTS, 9), other_change(EVENTS, 11)], [9, 10], id="Events"
         ),
         pytest.param([pod_change(9, "MODIFIED", node="n"), pod_change(10)], [9, 10], id="after a binding"),
+        pytest.param([other_change(JOBS, 9), pod_change(10)], [9, 10], id="after a Job"),
+        pytest.param([other_change(WORKLOADS, 9), pod_change(10)], [9, 10], id="after a Workload"),
+        pytest.param([other_change(GROUPS, 9), pod_change(10)], [9, 10], id="after a group"),
+        pytest.param([other_change(CLAIMS, 9, "ADDED"), pod_change(10)], [9, 10], id="after a new claim"),
+        pytest.param([other_change(CLAIMS, 9), pod_change(10)], [], id="after the release of a claim"),
+        pytest.param([other_change(GROUPS, 9, "DELETED"), pod_change(10)], [], id="after a deleted group"),
         pytest.param([pod_change(10), other_change(NODES, 9)], [], id="after a change of a Node"),
         pytest.param([pod_change(9, "DELETED", node="n"), pod_change(10)], [], id="after a deletion"),
         pytest.param(
@@ -124,59 +115,56 @@ def test_new_pod_that_references_another_object_is_not_released_early(fields) ->
             id="after an end",
         ),
         pytest.param([pod_change(9, "MODIFIED"), pod_change(10)], [], id="after the removal of a gate"),
-        pytest.param([pod_change(8), pod_change(9, group="g"), pod_change(10)], [8], id="after a held Pod"),
-        pytest.param([other_change(JOBS, 9), pod_change(10, metadata=OF_JOB)], [], id="Jobs may be behind"),
-        pytest.param(
-            [other_change(JOBS, 9), pod_change(10, metadata=OF_JOB), other_change(JOBS, 11)],
-            [9, 10],
-            id="Pod of a Job",
-        ),
-        pytest.param(
-            [WatchBegan(WORKLOADS, 0), pod_change(10, metadata=OF_JOB), other_change(JOBS, 11)],
-            [],
-            id="Kueue's Workloads may be behind",
-        ),
-        pytest.param(
-            [
-                other_change(JOBS, 9, **owned_by("CronJob", "batch/v1")),
-                pod_change(10, metadata=OF_JOB),
-                changed(JOBS, 11),
-            ],
-            [],
-            id="the Job has an owner",
-        ),
+        pytest.param([pod_change(8), pod_change(9, "DELETED"), pod_change(10)], [8], id="around a deletion"),
     ],
 )
-def test_new_pod_is_released_early_unless_it_or_older_change_needs_ordering(arrivals, released) -> None:
-    assert released_early(*arrivals) == released
-    assert released_early(*arrivals, hurries_pods=False) == []
+def test_new_pod_is_released_early_unless_an_older_change_needs_ordering(arrivals, released) -> None:
+    assert Scheduler(*arrivals).released() == released
 
 
-@pytest.mark.parametrize("quiet_s", [0, PAUSE_S / 2, 10 * PAUSE_S])
-def test_new_pod_goes_early_once_no_other_reader_can_still_be_pausing(quiet_s) -> None:
-    times = [0.0]
-    sorter = ChangeSorter(lambda: times[-1], hurries_pods=True)
+def test_a_recorder_hurries_no_pod() -> None:
+    sorter = ChangeSorter(lambda: 0)
     put_and_take(sorter, WatchBegan(NODES, 0))
-    times.append(quiet_s)
-    put_and_take(sorter, new := pod_change(10))
-    due = max(quiet_s, PAUSE_S) + EARLY_POD_DELAY_S
 
-    times.append(due - 0.001)
-    assert put_and_take(sorter) == []
-    times.append(due)
-    assert put_and_take(sorter) == [new]
+    assert put_and_take(sorter, pod_change(10)) == []
 
 
-def test_new_pod_ends_a_wait_that_has_begun_before_it() -> None:
-    sorter, taken = ChangeSorter(hurries_pods=True), []
-    put_and_take(sorter, WatchBegan(NODES, 0))
+def test_a_watch_that_was_resumed_is_current_for_older_objects() -> None:
+    assert Scheduler(pod_change(10), reading=Reading({GROUPS: 5}, is_complete=True)).released() == [10]
+
+
+@pytest.mark.parametrize("is_complete", [True, False])
+def test_new_pod_waits_beyond_the_usual_delay_for_a_watch_that_is_known_to_be_late(is_complete) -> None:
+    scheduler = Scheduler(pod_change(10), reading=Reading({GROUPS: 9}, is_complete))
+
+    assert scheduler.released(at_s=LATE_WATCH_S / 2) == []
+    assert scheduler.released(other_change(GROUPS, 9)) == [9, 10]
+
+
+@pytest.mark.parametrize("reading", [None, Reading({GROUPS: 9}, is_complete=True)], ids=["read", "watch"])
+def test_a_read_or_a_watch_that_hangs_does_not_stop_the_scheduler(reading) -> None:
+    scheduler = Scheduler(other_change(NODES, 8), pod_change(10), reading=reading)
+
+    assert scheduler.released(at_s=LATE_WATCH_S / 2) == [8]
+    assert scheduler.released(at_s=LATE_WATCH_S) == [10]
+
+
+def test_new_pod_with_unknown_dependencies_waits_for_the_usual_delay() -> None:
+    scheduler = Scheduler(pod_change(10), reading=Reading({}, is_complete=False))
+
+    assert scheduler.released(at_s=REORDER_DELAY_S - 0.001) == []
+    assert scheduler.released(at_s=REORDER_DELAY_S) == [10]
+
+
+def test_the_change_that_a_new_pod_awaits_ends_a_wait_that_has_begun_before_it() -> None:
+    sorter, taken = Scheduler(new := pod_change(10), reading=Reading({GROUPS: 9}, True)).sorter, []
     consumer = Thread(target=lambda: taken.extend(sorter.take(3600)[0]), daemon=True)
     consumer.start()
     consumer.join(0.05)
-    sorter.put(new := pod_change(10))
+    sorter.put(awaited := other_change(GROUPS, 9))
     consumer.join(60)
 
-    assert taken == [new]
+    assert taken == [awaited, new]
 
 
 SCOPES = st.sampled_from([PODS, NODES])

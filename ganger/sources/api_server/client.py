@@ -111,9 +111,10 @@ class ApiClient:
         query: Mapping[str, str | int] = _NO_QUERY,
         *,
         patience_s: float = math.inf,
+        tries: int = MAX_TRIES,
     ) -> Body:
         """Send a GET, and decode the JSON response as the type `form`. Raises as `get`."""
-        _, body = self._request_with_retries(path, query, _JSON, patience_s=patience_s)
+        _, body = self._request_with_retries(path, query, _JSON, patience_s=patience_s, tries=tries)
         return self.decode_body(body, form, path)
 
     def decode_body[Body](self, body: bytes | msgspec.Raw, form: type[Body], path: str) -> Body:
@@ -172,23 +173,23 @@ class ApiClient:
         path: str,
         query: Mapping[str, str | int],
         *,
-        in_bursts: bool = False,
+        burst_s: float = 0,
         patience_s: float = math.inf,
     ) -> Iterator[bytes]:
         """Send a GET, and return an iterator over the response's lines, with their line ends.
 
-        Returns once the headers have arrived. `in_bursts` delays lines by some hundredths of a second to save
+        Returns once the headers have arrived. A line may be delayed by up to `burst_s` seconds, to save
         cpu. Raises as `get`; iterating raises Unreachable or StreamStalled. Call `close` if you stop reading
         early.
         """
         response, _ = self._request_with_retries(path, query, _JSON, streams=True, patience_s=patience_s)
-        return self._read_lines(response, in_bursts=in_bursts)
+        return self._read_lines(response, burst_s=burst_s)
 
-    def _read_lines(self, response: BaseHTTPResponse, *, in_bursts: bool) -> Iterator[bytes]:
+    def _read_lines(self, response: BaseHTTPResponse, *, burst_s: float) -> Iterator[bytes]:
         rest = b""
         try:
             with self._connection.awaiting_answer():
-                for piece in stream_body(response, in_bursts=in_bursts):
+                for piece in stream_body(response, burst_s=burst_s):
                     lines = io.BytesIO(rest + piece).readlines()  # five times as fast as `split`
                     rest = b"" if piece.endswith(b"\n") else lines.pop()
                     yield from filterfalse(bytes.isspace, lines)

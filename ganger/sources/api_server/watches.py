@@ -24,6 +24,7 @@ from ganger.interpreting.workloads.trimming.trimmed_objects import (
 from ganger.sources.api_server.client import MAX_SILENCE_S, ApiClient
 from ganger.sources.api_server.errors import RequestRefused
 from ganger.sources.api_server.lists import Collection
+from ganger.sources.http_client.bursts import PAUSE_S
 
 WATCH_LIST_TIMEOUT_S: Final = 600
 WATCH_TIMEOUTS_S: Final = range(30, 40)
@@ -68,7 +69,12 @@ class _Failure(msgspec.Struct, frozen=True):
 
 
 def watch(
-    client: ApiClient, collection: Collection, version: str, timeout_s: int, patience_s: float = MAX_SILENCE_S
+    client: ApiClient,
+    collection: Collection,
+    version: str,
+    timeout_s: int,
+    patience_s: float = MAX_SILENCE_S,
+    burst_s: float = PAUSE_S,
 ) -> Iterator[WatchEvent]:
     """Start a watch from a resourceVersion; once it is accepted, return an iterator over its events.
 
@@ -78,7 +84,7 @@ def watch(
         client,
         collection,
         {"resourceVersion": version, "timeoutSeconds": timeout_s},
-        in_bursts=True,
+        burst_s=burst_s,
         patience_s=patience_s,
     )
 
@@ -105,7 +111,7 @@ def _stream_watch_events(
     collection: Collection,
     query: Mapping[str, str | int],
     *,
-    in_bursts: bool = False,
+    burst_s: float = 0,
     patience_s: float = MAX_SILENCE_S,
 ) -> Iterator[WatchEvent]:
     path, kind = collection.path, collection.kind
@@ -126,7 +132,7 @@ def _stream_watch_events(
         return WatchEvent(version, seen, len(text))
 
     query = {"watch": 1, "allowWatchBookmarks": "true", **collection.field_selector(watch=True), **query}
-    return map(parse_event, client.stream_lines(path, query, in_bursts=in_bursts, patience_s=patience_s))
+    return map(parse_event, client.stream_lines(path, query, burst_s=burst_s, patience_s=patience_s))
 
 
 # Reads the line of a watch for Pods in one pass.

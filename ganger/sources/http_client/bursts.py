@@ -15,8 +15,11 @@ PAUSE_S: Final = 0.04
 class BurstReader(io.RawIOBase):
     """Reads a socket stream in bursts to save cpu: it sleeps briefly if no data waits after a line."""
 
-    def __init__(self, stream: io.BufferedReader, pause: Callable[[float], object] = time.sleep) -> None:
+    def __init__(
+        self, stream: io.BufferedReader, pause_s: float, pause: Callable[[float], object] = time.sleep
+    ) -> None:
         self._stream = stream
+        self._pause_s = pause_s
         self._pause = pause
         self._is_inside_line = False
         self._arrivals = DefaultSelector()
@@ -27,7 +30,7 @@ class BurstReader(io.RawIOBase):
 
     def readinto(self, buffer: WriteableBuffer) -> int:
         if not (self._is_inside_line or self._arrivals.select(0)):
-            self._pause(PAUSE_S)
+            self._pause(self._pause_s)
         view = memoryview(buffer)
         piece = self._stream.read1(len(view))  # readinto1 can wait although it has bytes
         view[: len(piece)] = piece

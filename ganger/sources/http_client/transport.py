@@ -373,13 +373,13 @@ def read_body(response: BaseHTTPResponse | WholeResponse) -> bytes:
         return response.read()
 
 
-def stream_body(response: BaseHTTPResponse, *, in_bursts: bool = False) -> Iterator[bytes]:
-    """Yield the body's chunks as they arrive; `in_bursts` batches them to save cpu. Raises NoAnswer."""
+def stream_body(response: BaseHTTPResponse, *, burst_s: float = 0) -> Iterator[bytes]:
+    """Yield the body's chunks as they arrive, or in bursts that are `burst_s` apart. Raises NoAnswer."""
     with _wrap_connection_errors(), response:
-        if in_bursts:
+        if burst_s:
             # Only below the chunks of HTTP can one see whether more has arrived. urllib3 has no hook there.
             below = response._fp  # type: ignore[attr-defined]
-            below.fp = io.BufferedReader(BurstReader(below.fp), _PIECE_BYTES)
+            below.fp = io.BufferedReader(BurstReader(below.fp, burst_s), _PIECE_BYTES)
         while piece := response.read1(_PIECE_BYTES):
             yield piece
 

@@ -10,7 +10,7 @@ def test_reader_pauses_only_after_draining_stream_and_withholds_no_data() -> Non
     client.settimeout(5)
     stream = client.makefile("rb")
     pauses: list[float] = []
-    with server, client, BurstReader(stream, pauses.append) as bursts:
+    with server, client, BurstReader(stream, 1, pauses.append) as bursts:
         server.sendall(b"head\nfirst")
         stream.readline()
         assert (bursts.read(1 << 16), len(pauses)) == (b"first", 1)
@@ -27,7 +27,7 @@ def test_reader_does_not_pause_inside_a_line() -> None:
     server, client = socket.socketpair()
     stream = client.makefile("rb")
     pauses: list[float] = []
-    with server, client, BurstReader(stream, pauses.append) as bursts:
+    with server, client, BurstReader(stream, 1, pauses.append) as bursts:
         server.sendall(b"head\nfirst half, second half\n")
         stream.readline()  # the rest is buffered, so the socket has nothing to read
 

@@ -138,7 +138,7 @@ def test_abort_from_another_thread_ends_stream_and_blocks_new_requests(
     has_read = Event()
 
     def read(transport: Transport) -> None:
-        for piece in stream_body(transport.request("GET", "/a", [], patience_s=600), in_bursts=True):
+        for piece in stream_body(transport.request("GET", "/a", [], patience_s=600), burst_s=0.04):
             assert piece == b"a\n"
             has_read.set()
 

@@ -1,4 +1,4 @@
-"""A proxy before the real API server, which notes the writes of a scheduler and can refuse them."""
+"""A proxy before the real API server, which notes and refuses writes, and delays watches."""
 
 import json
 import ssl
@@ -43,6 +43,8 @@ class Gateway(ThreadingHTTPServer):
         self.renewals = 0
         """Of the Lease."""
         self.refuse: Callable[[Write], Refusal | None] = lambda _: None
+        self.watch_delays_s: dict[str, float] = {}
+        """By the plural of a kind: for how long each piece of its watches is held back."""
         trusting = ssl.create_default_context(cafile=folder / "ca.crt")
         trusting.verify_flags &= ~ssl.VERIFY_X509_STRICT
         self.connect = lambda: HTTPSConnection("127.0.0.1", port, context=trusting)
@@ -91,7 +93,10 @@ class _Forwarder(BaseHTTPRequestHandler):
                 self.send_header(name, value)
         self.send_header("Transfer-Encoding", "chunked")
         self.end_headers()
+        path, _, query = self.path.partition("?")
         while piece := answer.read1():
+            if "watch=" in query:
+                time.sleep(self.server.watch_delays_s.get(path.rpartition("/")[2], 0))
             self.wfile.write(b"%x\r\n%b\r\n" % (len(piece), piece))
         answer.close()
         self.wfile.write(b"0\r\n\r\n")
