@@ -191,7 +191,7 @@ def _references_to_owners(owners: Iterable[TrimmedOwner], namespace: str) -> Ite
 
 def _reference_to_workloads(owner_uids: Iterable[str], namespace: str) -> Iterator[_Reference]:
     if uids := tuple(owner_uids):
-        yield _Reference(KUEUE_WORKLOAD.group, KUEUE_WORKLOAD.name, namespace, owner_uids=uids)
+        yield _Reference(KUEUE_WORKLOAD.kind.group, KUEUE_WORKLOAD.kind.name, namespace, owner_uids=uids)
 
 
 def _reference_to(kind: Kind, namespace: str, name: str) -> _Reference:
