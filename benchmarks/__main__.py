@@ -54,7 +54,7 @@ MODULES = {
     "reproduce": ("P170", "P171"),
     "honest_waits": ("P140", "P141"),
     "story": ("P142", "P143", "P144"),
-    "schedule": ("P70", "P74", "P75", "P77"),
+    "schedule": ("P70", "P74", "P75", "P77", "P78"),
     "schedule_memory": ("P76",),
     "backlog_scheduler": ("P100", "P101", "P102"),
     "plan": ("P80", "P81", "P82", "P83", "P89", "P93"),

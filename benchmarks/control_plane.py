@@ -4,6 +4,7 @@ import json
 import os
 import ssl
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from functools import cache
 from pathlib import Path
@@ -11,7 +12,9 @@ from typing import Final
 
 import httpx2
 
+from benchmarks.kube import CLIENTS
 from benchmarks.processes import FORKED
+from ganger.testing.manifests import Manifest
 from support.api_servers.real_api_server import (
     TIMEOUT_S,
     Gates,
@@ -27,17 +30,23 @@ LENT_PLANE: Final = "BENCH_PLANE"
 
 
 @contextmanager
-def control_plane(folder: Path, *, controllers: str = "") -> Iterator[RealCluster]:
+def control_plane(folder: Path, *, controllers: str = "", gates: Gates = Gates.BETA) -> Iterator[RealCluster]:
     """An empty cluster with `deploy/scheduler/` applied."""
     if LENT_PLANE not in os.environ:
-        with real_api_server(folder, controllers=controllers) as server:
+        with real_api_server(folder, controllers=controllers, gates=gates) as server:
             yield RealCluster(server, folder, forked=FORKED)
         return
     server, cluster = _lent_cluster()
+    cluster.gates = gates  # for kube-scheduler; the lender has chosen those of the API server
     with run_components(server, cluster.folder, controllers=controllers, scheduler=False):
         yield cluster
     cluster.clear()
     cluster.client.delete(LEASE)
+
+
+def create_all(cluster: RealCluster, manifests: list[Manifest]) -> None:
+    with ThreadPoolExecutor(CLIENTS) as pool:
+        list(pool.map(cluster.create, manifests))
 
 
 @cache

@@ -39,7 +39,7 @@ CLIENTS: Final = 16
 _streams = count()
 
 
-def nodes() -> list[Manifest]:
+def nodes(size: int = NODES) -> list[Manifest]:
     """The empty cluster: half of the nodes have 4 cpu, half have 8."""
     return [
         node(
@@ -50,7 +50,7 @@ def nodes() -> list[Manifest]:
                 "topology.kubernetes.io/rack": f"rack-{number // RACK:03}",
             },
         )
-        for number in range(NODES)
+        for number in range(size)
     ]
 
 

@@ -1,99 +1,49 @@
-"""`ganger schedule` and the real kube-scheduler bind the same Pods, on the same real API server.
-
-A scheduler has read the cluster and bound one Pod. It is paused while the Pods are created. The time runs
-from then until a watch has shown every binding. Only one scheduler runs at a time.
-The reference for the cpu in that time is the program that the variable `BASELINE` names, such as the `ganger`
-of the last release. Without it, the reference is kube-scheduler. ganger runs with its default policy, `gpu`,
-and `BASELINE` is told to use that policy.
+"""`ganger schedule` beside the real kube-scheduler: the gangs of `schedule_gangs.py`, a start and a takeover.
 
 A start is the time from a new process to the binding of a Pod that waits. A takeover begins when the leader
 has released its lease.
 """
 
 import json
-import os
 import statistics
 import subprocess
 import sys
 import tempfile
 import time
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, closing
 from http import HTTPStatus
 from http.client import HTTPConnection
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Final
 
 from benchmarks import kube
-from benchmarks.control_plane import LEASE, control_plane
+from benchmarks.control_plane import LEASE, control_plane, create_all
 from benchmarks.harness import THE_COST, Row, sized
-from benchmarks.workbench import cpu_s
-from ganger.testing.manifests import Manifest, pod
+from benchmarks.schedule_gangs import gang_rows
+from ganger.testing.manifests import pod
 from support.api_servers.real_api_server import HOW_TO_INSTALL, free_port, has_programs, wait_until
-from support.commands.forking import pid_of
-from support.commands.serving import GANGER
-from support.real_cluster.cluster import RealCluster, gang_labels, node_of, paused
+from support.real_cluster.cluster import RealCluster, node_of, paused
 
 RUNS: Final = sized(7, tiny=1)
 FEW_NODES: Final = 10
-MANY_NODES: Final = 1_000
+MANY_NODES: Final = sized(1_000, tiny=20)
 PODS_PER_NODE: Final = sized(10, tiny=1)
 SHORTEST_START_S: Final = 1.0
 """A faster start of kube-scheduler counts as this."""
 
 
-class _Cost(NamedTuple):
-    seconds: float
-    cpu_s: float
-
-
-def measure(nodes: int = kube.NODES, gangs: int = kube.GANGS, runs: int = RUNS) -> list[Row]:
+def measure() -> list[Row]:
     """The rows of this module; none if the programs of a control plane are missing."""
     if not has_programs():
         print(f"`schedule` is not measured. {HOW_TO_INSTALL}", file=sys.stderr)
         return []
-    return [*binding(nodes, gangs, runs), _start(runs), _takeover(min(nodes, MANY_NODES), runs)]
-
-
-def binding(nodes: int = kube.NODES, gangs: int = kube.GANGS, runs: int = RUNS) -> list[Row]:
-    """Measure the time and the cpu until all Pods are bound."""
-    programs = {"ganger": GANGER}
-    if "BASELINE" in os.environ:
-        programs["BASELINE"] = Path(os.environ["BASELINE"])
-    costs: dict[str, list[_Cost]] = {name: [] for name in ("kube-scheduler", *programs)}
-    with tempfile.TemporaryDirectory() as folder, control_plane(Path(folder)) as cluster:
-        _create(cluster, kube.nodes()[:nodes])
-        for run in range(runs):
-            with cluster.kube_scheduler() as process:
-                costs["kube-scheduler"].append(_cost_to_bind(cluster, process, "default-scheduler", gangs))
-            for name, program in programs.items():
-                store = f"{folder}/{name}-{run}.db"
-                options = ("--policy", "gpu") if name == "BASELINE" else ()
-                with cluster.ganger(store, *options, program=program) as process:
-                    costs[name].append(_cost_to_bind(cluster, process, "ganger", gangs))
-                cluster.client.delete(LEASE).raise_for_status()  # or the next store has to wait for it
-            for name, each in costs.items():
-                print(f"{name}: {each[-1].seconds:.2f} s, {each[-1].cpu_s:.2f} s of cpu", file=sys.stderr)
-    seconds = {name: statistics.median(cost.seconds for cost in each) for name, each in costs.items()}
-    used_s = {name: statistics.median(cost.cpu_s for cost in each) for name, each in costs.items()}
-    what = (
-        f"{gangs * kube.SMALL} waiting Pods in gangs of {kube.SMALL} on {nodes:,} nodes, until all are bound"
-    )
-    reference = f"kube-scheduler, without gangs: {seconds['kube-scheduler']:.1f} s"
-    rival = "BASELINE" if "BASELINE" in programs else "kube-scheduler"
-    cpu_ratio = used_s["ganger"] / used_s[rival]
-    return [
-        Row("P70", what, reference, seconds["ganger"] / seconds["kube-scheduler"], THE_COST),
-        Row(
-            "P77", "the scheduler's own cpu for that", f"{rival}: {used_s[rival]:.1f} s", cpu_ratio, THE_COST
-        ),
-    ]
+    return [*gang_rows(), _start(RUNS), _takeover(MANY_NODES, RUNS)]
 
 
 def _start(runs: int) -> Row:
     ours, theirs = [], []
     with tempfile.TemporaryDirectory() as folder, control_plane(Path(folder)) as cluster:
-        _create(cluster, kube.nodes()[:FEW_NODES])
+        create_all(cluster, kube.nodes(FEW_NODES))
         for run in range(runs):
             theirs.append(_seconds_to_start(cluster, cluster.kube_scheduler(), "default-scheduler"))
             ours.append(_seconds_to_start(cluster, cluster.ganger(f"{folder}/{run}.db"), "ganger"))
@@ -107,9 +57,9 @@ def _start(runs: int) -> Row:
 def _takeover(nodes: int, runs: int) -> Row:
     warm, cold = [], []
     with tempfile.TemporaryDirectory() as folder, control_plane(Path(folder)) as cluster:
-        _create(cluster, made := kube.nodes()[:nodes])
+        create_all(cluster, made := kube.nodes(nodes))
         names = [each["metadata"]["name"] for each in made] * PODS_PER_NODE
-        _create(cluster, [pod(f"other-{number}", nodeName=name) for number, name in enumerate(names)])
+        create_all(cluster, [pod(f"other-{number}", nodeName=name) for number, name in enumerate(names)])
         for run in range(runs):
             store = f"{folder}/{run}.db"
             cold.append(_seconds_to_start(cluster, cluster.ganger(store), "ganger"))
@@ -170,41 +120,3 @@ def _bound_at(cluster: RealCluster, name: str) -> float:
     at = time.perf_counter()
     cluster.delete("Pod", name, gracePeriodSeconds=0)
     return at
-
-
-def _cost_to_bind(cluster: RealCluster, process: subprocess.Popen[bytes], name: str, gangs: int) -> _Cost:
-    cluster.create(pod("first", schedulerName=name))
-    cluster.wait_for(lambda pods: pods["first"]["status"]["phase"] == "Running", f"{name} has started")
-    members = {
-        f"gang-{gang:03}-{number}": gang_labels(f"gang-{gang:03}", kube.SMALL)
-        for gang in range(gangs)
-        for number in range(kube.SMALL)
-    }
-    with paused(process):
-        _create(
-            cluster,
-            [
-                pod(each, cpu=100, memory="500Mi", labels=members[each], schedulerName=name)
-                for each in members
-            ],
-        )
-        cpu_before_s = cpu_s(pid_of(process))
-    start, waiting = time.perf_counter(), set(members)
-    bound = {"watch": "true", "fieldSelector": "spec.nodeName!="}
-    while waiting:  # the server ends a watch that falls behind
-        assert process.poll() is None, f"{name} has ended"
-        with cluster.client.stream("GET", "/api/v1/namespaces/default/pods", params=bound) as watch:
-            for line in watch.iter_lines():
-                if node_of(seen := json.loads(line)["object"]):
-                    waiting.discard(seen["metadata"]["name"])
-                if not waiting:
-                    break
-    cost = _Cost(time.perf_counter() - start, cpu_s(pid_of(process)) - cpu_before_s)
-    process.kill()
-    cluster.clear(keep_nodes=True)
-    return cost
-
-
-def _create(cluster: RealCluster, manifests: list[Manifest]) -> None:
-    with ThreadPoolExecutor(kube.CLIENTS) as pool:
-        list(pool.map(cluster.create, manifests))

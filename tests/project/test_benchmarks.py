@@ -17,7 +17,7 @@ import pytest
 from benchmarks.__main__ import MODULES, main
 from benchmarks.control_plane import LENT_PLANE
 from benchmarks.harness import THE_COST, Row, sized
-from support.api_servers.real_api_server import needs_assets
+from support.api_servers.real_api_server import Gates, needs_assets
 from support.api_servers.shared_planes import shared_api_server
 from support.commands import forking
 from support.commands.serving import GANGER
@@ -97,7 +97,7 @@ def lent(name: str, tmp_path: Path) -> Iterator[dict[str, str]]:
         yield variables
         return
     (folder := tmp_path / "plane").mkdir()
-    with shared_api_server(folder):
+    with shared_api_server(folder, gates=Gates.ALPHA if name == "schedule" else Gates.BETA):
         yield variables | {LENT_PLANE: str(folder)}
 
 
