@@ -10,19 +10,23 @@ import signal
 import sys
 from collections import Counter
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
 from benchmarks.__main__ import MODULES, main
+from benchmarks.binding_watch import BindingWatch
 from benchmarks.control_plane import LENT_PLANE
 from benchmarks.harness import THE_COST, Row, sized
+from ganger.testing.manifests import pod
 from support.api_servers.real_api_server import Gates, needs_assets
 from support.api_servers.shared_planes import shared_api_server
 from support.commands import forking
 from support.commands.serving import GANGER
 from support.pages.browser import NAMES
 from support.paths import DATA, REPO, TESTS
+from support.real_cluster.cluster import shared_cluster
 from support.suite.programs import NOT_INSTALLED, POSTGRESQL, find_postgres
 
 needs_postgres = pytest.mark.skipif(find_postgres() is None, reason=NOT_INSTALLED + POSTGRESQL)
@@ -128,6 +132,25 @@ def test_a_benchmark_gives_its_rows_at_a_tiny_size(name: str, lent: dict[str, st
     rows = json.loads(result.read_text())
     assert {row_id for row_id, _ in rows} == set(MODULES[name])
     assert all(math.isfinite(ratio) for _, ratio in rows), rows
+
+
+@needs_assets
+def test_a_watch_that_fell_behind_still_shows_every_binding(tmp_path: Path) -> None:
+    names = [f"bound-{number}" for number in range(100)]
+    filler = {"filler": "x" * 200_000}  # together more than the sockets and the server hold for a watch
+    with shared_cluster(tmp_path) as cluster, closing(BindingWatch(cluster)) as watch:
+        cluster.create(*(pod(name, node="n1", annotations=filler) for name in names))
+        watch.bound_at(names)
+        cluster.clear()  # the reset of a shared plane reads etcd in one reply, which cannot hold them
+        assert watch.reopened > 0
+
+
+@needs_assets
+def test_a_binding_that_never_comes_is_an_error_with_the_state_of_the_pod(tmp_path: Path) -> None:
+    with shared_cluster(tmp_path) as cluster, closing(BindingWatch(cluster)) as watch:
+        cluster.create(pod("waits"))
+        with pytest.raises(TimeoutError, match=r"for 1 of the Pods\. The server has: 1 × not bound"):
+            watch.bound_at(["waits"], within_s=0.1)
 
 
 def test_a_load_has_its_real_size_unless_a_tiny_one_is_asked_for(monkeypatch: pytest.MonkeyPatch) -> None:
