@@ -22,7 +22,7 @@ from typing import Final
 
 import msgspec
 
-from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM, POD_GROUP, RESOURCE_CLAIM, WORKLOAD
+from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM, POD, POD_GROUP, RESOURCE_CLAIM, WORKLOAD
 from ganger.domain.objects import TERMINAL_PHASES
 from ganger.interpreting.workloads.needed_kinds import SCHEDULING_KINDS_BY_NAME
 from ganger.interpreting.workloads.trimming.trimmed_objects import TrimmedPod
@@ -176,7 +176,7 @@ class ChangeSorter:
         else:
             # A list has no place among versions, and those of a restored cluster begin lower.
             size += arrival.size if isinstance(arrival, ListPart) else 0
-            self._release_up_to_version()
+            self._release_before_list(scope)
             self._ready.append(_Buffered(0, self._now_s(), size, arrival))
             self._shown.pop(scope, None)
             self._began_after.pop(scope, None)
@@ -195,18 +195,20 @@ class ChangeSorter:
             for scope, version in reading.versions.items()
         )
 
+    def _first_late_version(self) -> int | None:
+        """Return the version of the oldest Pod that waits for a read, or for a late watch."""
+        for new in self._new_pods:
+            may_be_late = new.reading is None or not self._has_shown(new.reading)
+            if may_be_late and self._now_s() < new.since_s + LATE_WATCH_S:
+                return new.version
+        return None
+
     def _overdue_version(self) -> int:
         """Return the newest version that has waited long enough, and is before any Pod with a late watch."""
-        now_s = self._now_s()
-        waited = (each.version for each in self._held if each.since_s <= now_s - REORDER_DELAY_S)
-        overdue = max(waited, default=0)
-        for new in self._new_pods:
-            if new.version > overdue:
-                break
-            may_be_late = new.reading is None or not self._has_shown(new.reading)
-            if may_be_late and now_s < new.since_s + LATE_WATCH_S:
-                return new.version - 1
-        return overdue
+        old = self._now_s() - REORDER_DELAY_S
+        overdue = max((each.version for each in self._held if each.since_s <= old), default=0)
+        late = self._first_late_version()
+        return overdue if late is None else min(overdue, late - 1)
 
     def _early_version(self) -> int:
         """Return the version of the newest Pod that can go early; 0 if none can."""
@@ -220,6 +222,16 @@ class ChangeSorter:
         waiting = (each.version for each in self._held if each.waits_for_all_kinds)
         first_waiting = min(waiting, default=math.inf)
         return max((version for version in current if version < first_waiting), default=0)
+
+    def _release_before_list(self, scope: Scope) -> None:
+        """Release all changes. A Pod with a late watch stays, unless the list is one of Pods."""
+        late = self._first_late_version()
+        if late is None or scope.kind == POD.name:
+            self._release_up_to_version()
+            return
+        self._release_up_to_version(late - 1)
+        self._ready += [each for each in self._held if each.arrival.scope == scope]
+        self._held = [each for each in self._held if each.arrival.scope != scope]
 
     def _release_up_to_version(self, until: int | None = None) -> None:
         self._held.sort(key=_version)

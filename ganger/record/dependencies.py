@@ -9,7 +9,7 @@ wait makes that safe. The binder checks the node once more.
 """
 
 import logging
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
 import msgspec
@@ -78,11 +78,24 @@ class _List(Trimmed):
 
 
 class DependencyReader:
-    """`watched_kind` returns the kind with an API group and a name; None if it has no watch."""
+    """Reads for the Pods that name one of the schedulers that `schedules` returns.
 
-    def __init__(self, client: ApiClient, watched_kind: Callable[[str, str], Kind | None]) -> None:
+    `watched_kind` returns the kind with an API group and a name; None if it has no watch.
+    """
+
+    def __init__(
+        self,
+        client: ApiClient,
+        watched_kind: Callable[[str, str], Kind | None],
+        schedules: Callable[[], Sequence[str]],
+    ) -> None:
         self._client = client
         self._watched_kind = watched_kind
+        self._schedules = schedules
+
+    def abort(self) -> None:
+        """Make the current read and all later ones fail. Thread-safe."""
+        self._client.abort()
 
     def close(self) -> None:
         self._client.close()
@@ -90,7 +103,8 @@ class DependencyReader:
     def read(self, pods: Iterable[TrimmedPod], version: int) -> Reading:
         """Read what `pods` depend on, directly or not, as it was at the resourceVersion `version`."""
         versions: dict[Scope, int] = {}
-        references = list(dict.fromkeys(each for pod in pods for each in self._watched(_references_of(pod))))
+        direct = (each for pod in pods for each in _references_of(pod, self._schedules()))
+        references = list(dict.fromkeys(self._watched(direct)))
         is_complete = True
         for reference in references:  # it grows
             if len(references) > MAX_READS:
@@ -100,10 +114,12 @@ class DependencyReader:
                 continue
             try:
                 objects = self._fetch(kind, reference, version)
-            except ClusterError as error:
+            except RequestRefused as error:
                 log.debug("cannot read what a new Pod depends on: %s", error)
-                if not isinstance(error, RequestRefused):
-                    self._client.close()
+                objects = []
+            except ClusterError as error:  # further reads would only fail as slowly
+                log.debug("cannot read what a new Pod depends on: %s", error)
+                self._client.close()
                 return Reading(versions, is_complete=False)
             is_complete &= bool(objects)  # the log may still have an object that is deleted
             scope = Scope.of(Collection(kind))
@@ -134,8 +150,10 @@ class DependencyReader:
         return page.items or []
 
 
-def _references_of(pod: TrimmedPod) -> Iterator[_Reference]:
+def _references_of(pod: TrimmedPod, schedules: Sequence[str]) -> Iterator[_Reference]:
     namespace, spec = pod.metadata.namespace or "", pod.spec
+    if not spec.node_name and spec.scheduler_name not in schedules:
+        return  # no decision is about it, and it takes no capacity yet
     # A watch leaves the affinity undecoded. With that selector, the labels of any Namespace can matter.
     selects_namespaces = b'"namespaceSelector"' in msgspec.json.encode(spec.affinity)
     if spec.node_name or spec.workload_ref or selects_namespaces:

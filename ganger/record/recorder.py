@@ -186,7 +186,9 @@ class Recorder:
             awaited=self._awaited,
             burst_s=PAUSE_S if hook is None else SCHEDULER_BURST_S,
         )
-        self._dependencies = DependencyReader(client.clone(), self._reflectors.watched_kind)
+        self._dependencies = DependencyReader(
+            client.clone(), self._reflectors.watched_kind, lambda: cluster.state.schedules
+        )
         self._reflectors.minor = minor
         self._tick_s = TICK_S
         self._stopped = Flag()
@@ -225,6 +227,7 @@ class Recorder:
                     self._run_loop_turn()
         finally:
             self._sorter.close()
+            self._dependencies.abort()
             self._reflectors.stop()
             self._stopped.set()
         self._run_loop_turn()

@@ -40,7 +40,9 @@ def read(cluster):
         reading = reader.read(pods, version_of(stored[-1]))
         return {scope.resource: version for scope, version in reading.versions.items()}, reading.is_complete
 
-    with closing(DependencyReader(client, lambda *name: kinds.get(name))) as reader:
+    with closing(
+        DependencyReader(client, lambda *name: kinds.get(name), lambda: ["default-scheduler"])
+    ) as reader:
         yield read_for
 
 
@@ -81,6 +83,20 @@ def test_an_owner_of_a_kind_without_a_watch_is_not_waited_for(cluster, read):
     owner = {"apiVersion": "example.com/v1", "kind": "Unknown", "metadata": {"name": "x", "uid": "x"}}
 
     assert read(create_pod(cluster, owner)) == ({}, True)
+
+
+def test_nothing_is_read_for_the_pod_of_another_scheduler(cluster, read):
+    assert read(create_pod(cluster, create_job(cluster), schedulerName="other")) == ({}, True)
+
+
+def test_a_refused_read_does_not_end_the_others(cluster, read):
+    job = create_job(cluster)
+    odd = job | {"metadata": job["metadata"] | {"name": "a,b"}}  # a selector cannot have this name
+
+    assert read(create_pod(cluster, odd), create_pod(cluster, job)) == (
+        {"jobs.batch": version_of(job)},
+        False,
+    )
 
 
 def test_a_claim_leads_to_its_volume(cluster, read):

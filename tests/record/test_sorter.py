@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ganger.interpreting.observing.observer import Observation
-from ganger.record.arrivals import Arrival, Changed, ListBegan, ListPart, Scope, WatchBegan
+from ganger.record.arrivals import Arrival, Changed, ListBegan, ListEnded, ListPart, Scope, WatchBegan
 from ganger.record.change_sorter import (
     EARLY_POD_DELAY_S,
     LATE_WATCH_S,
@@ -139,6 +139,14 @@ def test_new_pod_waits_beyond_the_usual_delay_for_a_watch_that_is_known_to_be_la
 
     assert scheduler.released(at_s=LATE_WATCH_S / 2) == []
     assert scheduler.released(other_change(GROUPS, 9)) == [9, 10]
+
+
+def test_a_list_does_not_release_a_pod_whose_watch_is_late() -> None:
+    scheduler = Scheduler(pod_change(10), other_change(EVENTS, 11), reading=Reading({GROUPS: 9}, True))
+
+    assert scheduler.released(ListBegan(EVENTS), ListEnded(EVENTS, "12"), ListBegan(GROUPS)) == [11]
+    assert scheduler.released(at_s=REORDER_DELAY_S) == []
+    assert scheduler.released(ListEnded(GROUPS, "12")) == [10]
 
 
 @pytest.mark.parametrize("reading", [None, Reading({GROUPS: 9}, is_complete=True)], ids=["read", "watch"])
