@@ -22,6 +22,7 @@ from ganger.domain.kube.kinds import (
     STORAGE_CLASS,
     Kind,
 )
+from ganger.interpreting.observing.gangs.gang_members import is_ganger_scheduler
 from ganger.interpreting.workloads.gang_systems.kueue import JOB_UID, Kueue
 from ganger.interpreting.workloads.gang_systems.registry import ADAPTERS
 from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD
@@ -152,7 +153,7 @@ class DependencyReader:
 
 def _references_of(pod: TrimmedPod, schedules: Sequence[str]) -> Iterator[_Reference]:
     namespace, spec = pod.metadata.namespace or "", pod.spec
-    if not spec.node_name and spec.scheduler_name not in schedules:
+    if not spec.node_name and not is_ganger_scheduler(spec.scheduler_name, schedules):
         return  # no decision is about it, and it takes no capacity yet
     # A watch leaves the affinity undecoded. With that selector, the labels of any Namespace can matter.
     selects_namespaces = b'"namespaceSelector"' in msgspec.json.encode(spec.affinity)
