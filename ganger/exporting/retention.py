@@ -17,7 +17,7 @@ from ganger.exporting.log_window import (
 )
 from ganger.report.cache_fold import report_cache_of
 from ganger.report.cache_pruning import cache_after_cut
-from ganger.report.caches import make_pacer
+from ganger.report.pacer import Pacer
 from ganger.store.chain import LogHead
 from ganger.store.damage import mark_damage_in, require_no_harm
 from ganger.store.databases.reserve import release_reserve
@@ -203,7 +203,7 @@ def _run_prune_loop(
                 pause_s = min(pause_s, every_s)
                 continue
             with release_reserve(cluster.log.store.location):
-                pruned = prune(cluster, cluster.log.position_at(cut), stop=make_pacer(stop))
+                pruned = prune(cluster, cluster.log.position_at(cut), stop=Pacer(stop).rest_if_due)
         except GangerError as error:
             pause_s = min(every_s, RETRY_S)
             notify(f"the log was not pruned, next try in {pause_s:.0f}s: {error}")

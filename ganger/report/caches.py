@@ -11,6 +11,7 @@ from typing import Final
 from ganger.domain.errors import Expired, GangerError
 from ganger.history.timeline import cache_first_moment
 from ganger.report.cache_fold import CacheFold, report_cache_of, snapshot_spacing, snapshots_of
+from ganger.report.pacer import Pacer
 from ganger.store.catalog import stream_summaries
 from ganger.store.damage import remember_damage, require_no_harm
 from ganger.store.engine import Store
@@ -26,10 +27,6 @@ MAX_LAG_EVENTS: Final = 2_000
 """The caches are filled when they lack so many events. A reader folds them in some tenths of a second."""
 
 RETRY_S: Final = 300.0
-
-_STEP_S: Final = 0.001
-_REST_PER_WORK: Final = 4
-"""After each step, background work rests so many times longer than it worked."""
 
 _MAX_SNAPSHOT_GAP: Final = 3
 """Snapshots are missing if two are more than so many spacings apart."""
@@ -103,24 +100,6 @@ def _has_blocks(fold: CacheFold, stop: Callable[[], bool]) -> bool:
     return True
 
 
-def make_pacer(stopping: threading.Event) -> Callable[[], bool]:
-    """Return a function that lets this thread rest after each step, and says whether it should stop.
-
-    Python runs one thread at a time, so a thread that never rests delays each decision of the others.
-    """
-    step_began = time.thread_time()
-
-    def rest_if_due() -> bool:
-        nonlocal step_began
-        worked_s = time.thread_time() - step_began
-        if worked_s >= _STEP_S:
-            stopping.wait(worked_s * _REST_PER_WORK)
-            step_began = time.thread_time()
-        return stopping.is_set()
-
-    return rest_if_due
-
-
 @contextmanager
 def fill_caches_in_background(store: Store, only: str | None = None) -> Iterator[None]:
     """Keep the caches of all clusters current, or those of the cluster `only`, in a thread."""
@@ -146,7 +125,7 @@ class _CacheFiller:
         self._retry_times: dict[str, float] = {}
 
     def run(self) -> None:
-        pace = make_pacer(self.stopping)
+        pace = Pacer(self.stopping).rest_if_due
         while not self.stopping.wait(LOOK_EVERY_S):
             for name in self._long_logs():
                 if not pace() and time.monotonic() >= self._retry_times.get(name, 0):

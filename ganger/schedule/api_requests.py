@@ -6,9 +6,10 @@ After a `Retry-After`, all requests in the same lane wait. Source: client-go, re
 
 import math
 import time
-from collections import OrderedDict, deque
+from collections import Counter, OrderedDict, deque
 from collections.abc import Callable, Mapping
 from concurrent.futures import Future, wait
+from functools import partial
 from http import HTTPStatus
 from threading import Condition, Thread
 from typing import Any, Final, Literal, NamedTuple, Protocol
@@ -101,7 +102,8 @@ _Queued = tuple[WriteRequest, Future[ServerAnswer]]
 class RequestPool:
     """Sends requests over `link`, on up to `connections` threads.
 
-    These threads call `leads` before each request, to check leadership, and `wake` after each response.
+    These threads call `leads` before each request, to check leadership. They call `wake` after a failure, and
+    when a lane has all its answers: a gang needs them all, and each turn of the loop looks at every Pod.
     """
 
     def __init__(
@@ -121,6 +123,7 @@ class RequestPool:
         """By lane: when its `Retry-After` ends, by the monotonic clock."""
         self._is_closed = False
         self._unanswered: set[Future[ServerAnswer]] = set()
+        self._unanswered_in_lane = Counter[str]()
         self._threads: list[Thread] = []
 
     def send(self, request: WriteRequest) -> Future[ServerAnswer]:
@@ -130,7 +133,8 @@ class RequestPool:
                 future.set_result(no_response_placeholder("the scheduler has stopped"))
                 return future
             self._unanswered.add(future)
-            future.add_done_callback(self._unanswered.discard)
+            self._unanswered_in_lane[request.lane] += 1
+            future.add_done_callback(partial(self._note_end, request.lane))
             lanes = self._urgent if request.urgent else self._others
             lanes.setdefault(request.lane, deque()).append((request, future))
             if len(self._threads) < len(self._connections):
@@ -171,8 +175,17 @@ class RequestPool:
                 future.set_result(self._send_with_auth_retry(connection, request))
             except Exception as error:  # noqa: BLE001 — raised in the loop, by `result`
                 future.set_exception(error)
-            self._wake()
+            has_failed = future.exception() is not None or not future.result().ok
+            if has_failed or request.lane not in self._unanswered_in_lane:
+                self._wake()
         connection.transport.close()
+
+    def _note_end(self, lane: str, future: Future[ServerAnswer]) -> None:
+        with self._changed:
+            self._unanswered.discard(future)
+            self._unanswered_in_lane[lane] -= 1
+            if not self._unanswered_in_lane[lane]:
+                del self._unanswered_in_lane[lane]
 
     def _wait_for_next_request(self) -> _Queued | None:
         """Wait for the next request of a lane that is not paused; None when the pool is closed and empty."""

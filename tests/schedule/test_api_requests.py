@@ -32,6 +32,9 @@ def way():
                 self.send_response(429)
                 self.send_header("Retry-After", "500")
                 self.end_headers()
+            elif self.path == "/fine":
+                self.send_response(204)
+                self.end_headers()
             elif self.path != "/cut":
                 self.send_response(409)
                 self.end_headers()
@@ -55,6 +58,17 @@ def way():
 def test_response_has_status_and_body_and_wakes_the_scheduling_loop(way):
     assert way.send("/").result(PATIENCE_S) == (409, {"message": STRATEGIC_PATCH, "got": {"a": 1}})
     assert way.woken.acquire(timeout=PATIENCE_S)
+
+
+def test_a_success_wakes_the_loop_only_when_its_lane_has_all_answers(way):
+    way.send("/held", lane="other")
+    assert way.holds.wait(PATIENCE_S)
+    gang = [way.send("/fine", lane="gang") for _ in range(5)]
+    way.release.set()
+    assert [each.result(PATIENCE_S).code for each in gang] == [204] * 5
+    way.pool.close()
+
+    assert [way.woken.acquire(blocking=False) for _ in range(3)] == [True, True, False]
 
 
 def test_pool_does_not_retry_a_request_that_got_no_response(way):
