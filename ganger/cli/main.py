@@ -1,117 +1,39 @@
-"""The `ganger` command: global options, a module for each subcommand, errors as a line and a code."""
+"""The process of the `ganger` command: its start, and errors as a line and a code.
+
+Its imports are lazy, so that `main` runs before them and can defer what they import.
+"""
 
 import codecs
 import gc
-import json
 import os
 import sys
-from collections.abc import Iterable, Mapping, Sequence
-from importlib import import_module
 from io import TextIOWrapper
+lazy import json
+lazy from collections.abc import Iterable, Sequence
 
-import click
-from click.core import ParameterSource
-from click.shell_completion import CompletionItem
+lazy import click
 
-from ganger.cli.errors import FromServer, format_usage_error
-from ganger.cli.source.flags import (
-    add_kubectl_flags,
-    add_store_options,
-    is_kubectl_plugin_flag,
-    move_kubectl_flags_after_command,
-    normalize_boolean_flags,
-)
-from ganger.domain.errors import GangerError
-from ganger.domain.nodes.plugins.installed import set_plugin_loader
-from ganger.domain.scheduler_version import VERSION
-from ganger.questions.errors import format_os_error
-from ganger.questions.settings import DEFAULT_CLUSTER, DEFAULT_STORE, ObservedCluster, Settings
-from ganger.tables.unsafe_characters import replace_unsafe_characters
-from ganger.worker.load_plugins import load_installed_plugin
-lazy from ganger.cli.console import StderrDisplay
-lazy from ganger.domain.kube.wording import nearest_name
-lazy from ganger.questions.notes import set_display
+from ganger.cli.deferred_imports import defer_imports, stop_deferring_imports
+lazy from ganger.cli.errors import FromServer, format_usage_error
+lazy from ganger.cli.root_command import KUBECTL_PLUGIN, ganger
+lazy from ganger.cli.source.flags import is_kubectl_plugin_flag
+lazy from ganger.domain.errors import GangerError
+lazy from ganger.domain.nodes.plugins.installed import Plugin, set_plugin_loader
+lazy from ganger.questions.errors import format_os_error
+lazy from ganger.tables.unsafe_characters import replace_unsafe_characters
+lazy from ganger.worker.load_plugins import load_installed_plugin
 
 EXIT_ERROR = 2
 EXIT_INTERRUPTED = 130
 EXIT_PIPE_CLOSED = 141
 """The exit code if the reader of the output has closed the pipe, as in a shell."""
 
-KUBECTL_PLUGIN = "kubectl ganger"
-"""The name of the command that kubectl starts as `kubectl-ganger`."""
-
 _GC_THRESHOLD = 200_000
-"""The number of new objects after which Python collects garbage; imports create many, but no garbage."""
+"""The number of new objects after which Python collects garbage."""
+_FIRST_GC_THRESHOLD = 500_000
+"""The same for the first collection: imports create many objects, but no garbage."""
 
 _ESCAPE_ERROR_HANDLER = "ganger.escaped"
-
-HELP_SECTIONS: Mapping[str, Mapping[str, str]] = {
-    "Schedule, audit and replay a gang": {
-        "serve": "Serve the HTTP API and the web page of a store, and schedule its simulated clusters.",
-        "apply": "Create or update objects of a simulated cluster from manifests.",
-        "get": "Print objects as a table, JSON or YAML.",
-        "history": "Print all events and scheduling attempts of an object.",
-        "rejections": "List the rejections of gangs and Pods with their causes, or count them.",
-        "periods": "List the waits and runs of jobs, each wait with its length and its cause.",
-        "replay": "Repeat every scheduling decision of a log and compare the results.",
-        "why": "Explain why a job has not started, or why a Pod or a group is not scheduled.",
-    },
-    "Ask about a real cluster": {
-        "report": "Print who used the GPUs, who waited and why, and how many GPUs were idle meanwhile.",
-        "quota": "Print the queues of Kueue, Volcano or KAI: their quota, and which jobs use it.",
-        "queue": "Print the scheduling queue, in the order of the next attempts.",
-        "whatif": "Simulate a change, now or in the past, and print which jobs it affects.",
-        "plan": "Simulate past jobs with other nodes, other queues or another policy.",
-        "ui": "Open the web page of a store, or of a saved or running cluster.",
-        "mcp": "Answer the questions of an agent, as an MCP server on standard input and output.",
-        "reproduce": "Print the fewest objects that still give the answer of `why` for a job.",
-        "dump": "Save a running cluster in a file, to ask about it later or elsewhere.",
-        "dump-command": "Print a kubectl command that saves the cluster, for a machine without ganger.",
-    },
-    "Record or schedule a real cluster": {
-        "record": "Record a running cluster, so that you can ask about its past.",
-        "schedule": "Schedule gangs in a real cluster: bind their Pods, and record the cluster.",
-        "disagreements": "Print where ganger and the scheduler of a cluster decide differently.",
-    },
-    "Look into a store": {
-        "changes": "List the changes of a period that affected a job or its next run.",
-        "timeline": "Print charts of a cluster over time: what is in use, and what waits.",
-        "diff": "Print what changed between two points in time.",
-        "describe": "Print an object in detail, with its Events and recent history.",
-        "config": "Show or set the scheduler configuration.",
-        "log": "Verify, export, import or prune the event log, or print its head.",
-        "db": "Back up or restore the store, show its size, show or upgrade its schema.",
-    },
-    "Change a simulated cluster": {
-        "delete": "Delete objects of a simulated cluster, by name or by manifests.",
-        "run": "Schedule the Pods of a simulated cluster, without an HTTP API.",
-        "simulate": "Run a trace of jobs on a new simulated cluster, and keep its log in the store.",
-        "test": "Run scenario files.",
-    },
-    "About ganger": {
-        "version": "Print the version.",
-        "completion": "Print the completion script for a shell.",
-    },
-}
-COMMANDS = {name: text for commands in HELP_SECTIONS.values() for name, text in commands.items()}
-
-_GROUPS = ("config", "db", "log")
-_SYNONYMS = {
-    "attempts": "rejections",
-    "audit": "rejections",
-    "cluster-info": "get nodes",
-    "create": "apply",
-    "decisions": "rejections",
-    "events": "get events",
-    "explain": "why",
-    "help": "--help",
-    "list": "get",
-    "logs": "history",
-    "rollout": "history",
-    "status": "get all",
-    "top": "report",
-}
-"""The commands for words that users know from kubectl, the manual or the web page."""
 
 _INSTEAD_OF_KUBECTL_OPTION = {
     ("delete", "--force"): "--grace-period=0 alone deletes at once",
@@ -121,111 +43,9 @@ _INSTEAD_OF_KUBECTL_OPTION = {
 """What to do instead, by a command and an option that it has only in kubectl."""
 
 
-class LazyCommands(click.Group):
-    def list_commands(self, ctx: click.Context) -> list[str]:
-        return list(COMMANDS)
-
-    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        """Import and return the subcommand of this name; None if there is none."""
-        if cmd_name not in COMMANDS:
-            return None
-        module = cmd_name.replace("-", "_")
-        command: click.Command = import_module(f"ganger.cli.commands.{module}").command
-        # The kubeconfig of `serve` is not for a cluster to read, but for --auth.
-        is_plugin = ctx.info_name == KUBECTL_PLUGIN and cmd_name != "serve"
-        return add_store_options(cmd_name, add_kubectl_flags(command) if is_plugin else command)
-
-    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        is_plugin = ctx.info_name == KUBECTL_PLUGIN
-        return super().parse_args(ctx, move_kubectl_flags_after_command(args) if is_plugin else args)
-
-    def resolve_command(
-        self, ctx: click.Context, args: list[str]
-    ) -> tuple[str | None, click.Command | None, list[str]]:
-        """As in click, but the error for an unknown command names the nearest command."""
-        words = args[:1] + normalize_boolean_flags(args[1:]) if ctx.info_name == KUBECTL_PLUGIN else args
-        try:
-            return super().resolve_command(ctx, words)
-        except click.exceptions.NoSuchCommand as error:
-            if meant := self._find_meant_command(ctx, args[0]):
-                raise click.UsageError(
-                    f"No such command {args[0]!r}. Did you mean {meant!r}?", ctx
-                ) from error
-            raise
-
-    def _find_meant_command(self, ctx: click.Context, word: str) -> str | None:
-        """Return the command that is nearest to `word`, such as `log export` for `export`."""
-        if word in _SYNONYMS:
-            return _SYNONYMS[word]
-        meanings = {name: name for name in COMMANDS}
-        for name in _GROUPS:
-            group = self.get_command(ctx, name)
-            assert isinstance(group, click.Group)
-            meanings |= {each: f"{name} {each}" for each in group.commands}
-        nearest = nearest_name(word, meanings)
-        return nearest and meanings[nearest]
-
-    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """Write the subcommands by section, without importing them."""
-        for title, commands in HELP_SECTIONS.items():
-            with formatter.section(title):
-                formatter.write_dl(list(commands.items()))
-
-    def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
-        """The subcommands and options that begin with `incomplete`, without importing any."""
-        found = [
-            CompletionItem(name, help=text) for name, text in COMMANDS.items() if name.startswith(incomplete)
-        ]
-        return found + click.Command.shell_complete(self, ctx, incomplete)
-
-
-@click.group(cls=LazyCommands, context_settings={"help_option_names": ["-h", "--help"]})
-@click.option(
-    "--store",
-    metavar="URL",
-    envvar="GANGER_STORE",
-    default=DEFAULT_STORE,
-    show_default=True,
-    show_envvar=True,
-    help="The store: the path of an SQLite file, or a PostgreSQL URL.",
-)
-@click.option(
-    "--cluster",
-    metavar="NAME",
-    envvar="GANGER_CLUSTER",
-    default=DEFAULT_CLUSTER,
-    show_default=True,
-    show_envvar=True,
-    help="Name of the cluster in the store.",
-)
-@click.version_option(VERSION, message="ganger %(version)s", help="Print the version.")
-@click.pass_context
-def ganger(context: click.Context, store: str, cluster: str) -> None:
-    """Schedule gangs of Kubernetes Pods, log every decision, and explain why a gang did not start.
-
-    Start a server with a simulated cluster: ganger serve
-
-    Ask about a job in your own cluster: ganger why JOB --context NAME
-
-    Results go to standard output, notes and progress to standard error. Exit code 0 means yes, 1 means no,
-    and 2 means a usage error or a failure.
-    """
-    set_display(StderrDisplay())
-    if not cluster:
-        raise click.BadParameter("must not be empty", context, param_hint="--cluster")
-    context.obj = Settings(store=store, cluster=cluster, observed=_kubectl_default_cluster(context))
-
-
-def _kubectl_default_cluster(context: click.Context) -> ObservedCluster | None:
-    """The cluster that kubectl would ask, if this is `kubectl ganger` and no store is given."""
-    given = {context.get_parameter_source(name) for name in ("store", "cluster")}
-    is_plugin = context.info_name == KUBECTL_PLUGIN
-    return ObservedCluster() if is_plugin and ParameterSource.COMMANDLINE not in given else None
-
-
 def run(arguments: Sequence[str], program: str = "ganger") -> int:
     """Run a command line and return its exit code. `program` is the name in help and errors."""
-    set_plugin_loader(load_installed_plugin)
+    set_plugin_loader(_load_plugin)
     try:
         with ganger.make_context(program, list(arguments)) as context:
             code = ganger.invoke(context)
@@ -264,13 +84,21 @@ def run(arguments: Sequence[str], program: str = "ganger") -> int:
     )
 
 
+def _load_plugin(name: str) -> Plugin | None:
+    stop_deferring_imports()  # a plugin may be any code
+    return load_installed_plugin(name)
+
+
 def kubectl_plugin() -> None:
     """Run the command line of `kubectl ganger`, which asks the cluster that kubectl would ask."""
+    defer_imports()  # before the next line imports click
     main(KUBECTL_PLUGIN)
 
 
 def main(program: str = "ganger") -> None:
-    gc.set_threshold(_GC_THRESHOLD)
+    defer_imports()
+    gc.set_threshold(_FIRST_GC_THRESHOLD)
+    gc.callbacks.append(_end_first_gc_threshold)
     # ganger uses no linear algebra. numpy would start a thread for it on each core, which waits in a loop.
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
     _reopen_closed_streams()
@@ -282,6 +110,12 @@ def main(program: str = "ganger") -> None:
     code = run(sys.argv[1:], program)
     gc.freeze()  # no last collection: the memory is freed anyway
     sys.exit(code)
+
+
+def _end_first_gc_threshold(phase: str, details: object) -> None:
+    gc.callbacks.remove(_end_first_gc_threshold)
+    if gc.get_threshold()[0] == _FIRST_GC_THRESHOLD:  # a command may have set its own
+        gc.set_threshold(_GC_THRESHOLD)
 
 
 def _reopen_closed_streams() -> None:

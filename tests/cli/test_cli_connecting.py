@@ -9,7 +9,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from ganger.cli.main import KUBECTL_PLUGIN, run
+from ganger.cli.main import run
+from ganger.cli.root_command import KUBECTL_PLUGIN
 from support.api_servers.mock_proxy import proxy
 from support.api_servers.scripted_api_server import (
     ScriptedApiServer,

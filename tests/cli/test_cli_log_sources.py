@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 import pytest
 
-from ganger.cli import main
+from ganger.cli import main, root_command
 from ganger.cli.source.flags import hint_command
 from ganger.questions.settings import ObservedCluster, Settings
 from ganger.sources.api_server.overrides import Overrides
@@ -83,8 +83,8 @@ def hints_in(text: str) -> list[list[str]]:
 
 def test_each_command_is_classified() -> None:
     names = set()
-    for name in main.COMMANDS.keys() - {"db"}:  # `db` is about the tables of a store
-        command = main.ganger.get_command(click.Context(main.ganger), name)
+    for name in root_command.COMMANDS.keys() - {"db"}:  # `db` is about the tables of a store
+        command = root_command.ganger.get_command(click.Context(root_command.ganger), name)
         names |= (
             {f"{name} {each}" for each in command.commands} if isinstance(command, click.Group) else {name}
         )
@@ -212,7 +212,7 @@ def test_printed_hints_run(ganger: Ganger, command: str) -> None:
     ],
 )
 def test_a_hint_has_the_source_without_secrets(settings: Settings, server: str | None, expected: str) -> None:
-    with click.Context(main.ganger, info_name="kubectl ganger", obj=settings) as context:
+    with click.Context(root_command.ganger, info_name="kubectl ganger", obj=settings) as context:
         context.params["server"] = server
         assert hint_command("why") == expected
 

@@ -9,7 +9,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from ganger.cli.main import KUBECTL_PLUGIN, run
+from ganger.cli.main import run
+from ganger.cli.root_command import KUBECTL_PLUGIN
 from support.api_servers.scripted_api_server import ScriptedApiServer, small_cluster, write_kubeconfig
 from support.commands.cli_world import Ganger
 from support.commands.forking import search_path

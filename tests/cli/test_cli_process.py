@@ -340,13 +340,55 @@ def test_why_on_a_running_cluster_imports_no_sql_modules(tmp_path: Path) -> None
 
 def modules_after(words: list[str]) -> set[str]:
     """The modules that a new process has after the command, which must have answered."""
-    code = f"import sys; from ganger.cli.main import run; print('\\n', run({words}), *sorted(sys.modules))"
+    return set(printed_at_exit("*sys.modules", words).split())
+
+
+def printed_at_exit(expression: str, words: list[str]) -> str:
+    code = f"import atexit, gc, sys; atexit.register(lambda: print('\\n', {expression})); {MAIN[1]}"
     done = subprocess.run(
-        [sys.executable, "-c", code], capture_output=True, text=True, env=environment(), check=True
+        [sys.executable, "-c", code, *words], capture_output=True, text=True, env=environment(), check=False
     )
-    exit_code, *modules = done.stdout.splitlines()[-1].split()
-    assert exit_code in ("0", "1"), done.stderr
-    return set(modules)
+    assert done.returncode in (0, 1), done.stderr
+    assert "Traceback" not in done.stderr
+    return done.stdout.splitlines()[-1].strip()
+
+
+@pytest.mark.slow
+def test_a_small_question_imports_only_a_part_of_what_its_modules_name(memory_cluster: MemoryCluster) -> None:
+    loaded = modules_after(["why", "pg", "big"])
+
+    assert len([name for name in loaded if name.startswith("ganger.")]) < 700
+    assert not {"multiprocessing", "importlib.metadata", "rich.pretty"} & loaded
+
+
+@pytest.mark.slow
+def test_a_small_question_does_not_pause_to_collect_garbage(memory_cluster: MemoryCluster) -> None:
+    collections = "sum(each['collections'] for each in gc.get_stats())"
+
+    assert printed_at_exit(collections, ["why", "pg", "big"]) == printed_at_exit(collections, ["version"])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("command", ["serve", "record", "schedule"])
+def test_a_command_that_keeps_running_imports_its_code_at_the_start(command: str) -> None:
+    assert printed_at_exit("sys.get_lazy_imports()", [command, "--help"]) == "normal"
+
+
+@pytest.mark.slow
+def test_every_deferred_name_can_be_imported() -> None:
+    code = """
+import importlib, pkgutil, sys
+from ganger.cli.deferred_imports import defer_imports
+defer_imports()
+import ganger
+found = [each.name for each in pkgutil.walk_packages(ganger.__path__, "ganger.")]
+for name in reversed([each for each in found if not each.startswith("ganger.migrations.")]):
+    module = importlib.import_module(name)
+    for attribute in list(vars(module)):
+        getattr(module, attribute)
+print(len(found))
+"""
+    assert int(subprocess.check_output([sys.executable, "-c", code], env=environment())) > 1000
 
 
 @pytest.mark.slow

@@ -7,7 +7,7 @@ from pathlib import Path
 import click
 import pytest
 
-from ganger.cli import main
+from ganger.cli import main, root_command
 from ganger.questions.settings import Settings
 from support.commands.cli_world import Ganger, MemoryCluster
 from support.commands.ui_process import client_of, running_ui, stop
@@ -27,11 +27,11 @@ NEEDED = {
 
 def load_command(name: str) -> click.Command:
     module = name.replace("-", "_")
-    return main.import_module(f"ganger.cli.commands.{module}").command
+    return root_command.import_module(f"ganger.cli.commands.{module}").command
 
 
 def commands() -> Iterator[tuple[str, click.Command]]:
-    for name in main.COMMANDS:
+    for name in root_command.COMMANDS:
         if name not in WITHOUT_STORE:
             command = load_command(name)
             subcommands = getattr(command, "commands", {})
@@ -39,7 +39,7 @@ def commands() -> Iterator[tuple[str, click.Command]]:
 
 
 @pytest.mark.slow(one_in=2)
-@pytest.mark.parametrize("program", ["ganger", main.KUBECTL_PLUGIN])
+@pytest.mark.parametrize("program", ["ganger", root_command.KUBECTL_PLUGIN])
 @pytest.mark.parametrize(("name", "command"), [pytest.param(*each, id=each[0]) for each in commands()])
 def test_store_and_cluster_flags_work_before_and_after_every_command(
     folder: Path, monkeypatch: pytest.MonkeyPatch, name: str, command: click.Command, program: str
@@ -99,7 +99,7 @@ def test_the_error_for_two_stores_has_no_password(ganger: Ganger) -> None:
 def test_kubectl_plugin_requires_a_stores_cluster_flag_before_the_command(
     folder: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    assert main.run(["queue", "--store", "s.db", "--cluster", "lab"], main.KUBECTL_PLUGIN) == 2
+    assert main.run(["queue", "--store", "s.db", "--cluster", "lab"], root_command.KUBECTL_PLUGIN) == 2
     assert "put --cluster before the command" in capsys.readouterr().err
 
 

@@ -8,7 +8,7 @@ from typing import Any
 import click
 import pytest
 
-from ganger.cli.main import ganger
+from ganger.cli.root_command import ganger
 from ganger.domain.scheduler_version import VERSION
 from support.commands.deployed import (
     POSTGRESQL,

@@ -8,7 +8,8 @@ from collections.abc import Iterator
 import click
 import pytest
 
-from ganger.cli.main import COMMANDS, HELP_SECTIONS, ganger, run
+from ganger.cli.main import run
+from ganger.cli.root_command import COMMANDS, HELP_SECTIONS, ganger
 from ganger.cli.source.flags import add_kubectl_flags
 from support.manual.markdown import REFERENCE, table, with_generated
 

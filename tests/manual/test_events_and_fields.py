@@ -11,7 +11,7 @@ from ganger.api.response_schemas import described_schemas, mark_defaults_as_requ
 from ganger.api.routers.whatif import WhatIfRequest
 from ganger.api.schemas import request_body_schema
 from ganger.audit.all_periods.rows import PeriodRows
-from ganger.cli.main import ganger as command_line
+from ganger.cli.root_command import ganger as command_line
 from ganger.cli.verification import Verification
 from ganger.domain.events import PAYLOADS, VERSIONS, Added, Deleted, Updated
 from ganger.domain.events.envelope import Envelope

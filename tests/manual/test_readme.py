@@ -18,7 +18,7 @@ from pathlib import Path
 import httpx2
 import pytest
 
-from ganger.cli.main import HELP_SECTIONS
+from ganger.cli.root_command import HELP_SECTIONS
 from support.commands.forking import search_path
 from support.commands.serving import TIMEOUT_S
 from support.paths import REPO

@@ -6,7 +6,7 @@ import re
 import yaml
 
 from ganger.cli.commands import why
-from ganger.cli.main import ganger
+from ganger.cli.root_command import ganger
 from ganger.domain.default_configuration import DEFAULT_GPU_POLICY
 from ganger.domain.events import SchedulerConfigured
 from ganger.interpreting.admission.api_types.kube_scheduler import Ganger

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from ganger.cli.main import HELP_SECTIONS
+from ganger.cli.root_command import HELP_SECTIONS
 from support.paths import REPO, TESTS
 from support.suite.quick import COMMANDS_BY_FILE, CORE
 

@@ -12,7 +12,7 @@ from pkgutil import resolve_name
 
 import pytest
 
-from ganger.cli.main import ganger as command_line
+from ganger.cli.root_command import ganger as command_line
 from ganger.domain.scheduler_version import SCHEDULER
 from ganger.interpreting.observing.journal import Journal
 from ganger.interpreting.observing.observer import Observer

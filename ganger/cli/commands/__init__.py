@@ -1,4 +1,4 @@
-"""The subcommands of `ganger`. Each module is one, with its function `command`, and `cli/main.py` lists them.
+"""The subcommands of `ganger`, which `cli/root_command.py` lists. Each is a module with a `command`.
 
 `following.py` has what `record` and `schedule` share.
 """
