@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 import yaml
 
+from ganger.sources.http_client.transport import Transport
 from ganger.worker.clocks import SystemClock
 from support.commands.cli_world import Ganger, MemoryCluster, sample_cluster
 from support.objects.build import group, node, pod
@@ -196,6 +197,38 @@ def test_apply_to_a_server_reports_each_change_and_honours_dry_run(
     dry = ganger.out("apply", "--server", server, "--dry-run", "-f", "-", stdin=yaml.safe_dump(node("n4")))
     assert dry == "node/n4 created (dry run)\n"
     assert "node/n4" not in ganger.out("get", "no", "-o", "name", "--server", server)
+
+
+def test_apply_to_a_server_needs_one_request_for_each_further_new_pod(
+    server: str, ganger: Ganger, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    methods, send = [], Transport.request
+
+    def note_and_send(transport: Transport, method: str, target: str, *more: Any, **named: Any) -> Any:
+        if "/pods" in target:
+            methods.append(method)
+        return send(transport, method, target, *more, **named)
+
+    monkeypatch.setattr(Transport, "request", note_and_send)
+    manifests = yaml.safe_dump_all([pod(f"new-{index}") for index in range(3)])
+
+    ganger.out("apply", "--server", server, "-f", "-", stdin=manifests)
+    ganger.out("apply", "--server", server, "-f", "-", stdin=manifests)
+
+    assert methods == ["GET", "POST", "POST", "POST", *["GET", "PUT"] * 3]
+
+
+@pytest.mark.parametrize("flags", [(), ("--dry-run",)], ids=["written", "dry run"])
+def test_apply_to_a_server_updates_an_object_that_follows_a_new_one(
+    server: str, ganger: Ganger, flags: tuple[str, ...]
+) -> None:
+    manifests = yaml.safe_dump_all([node("n3"), node("n1", gpu=4), node("n4"), node("Bad")])
+
+    result = ganger("apply", "--server", server, *flags, "-f", "-", stdin=manifests)
+
+    changes = [line.split()[:2] for line in result.out.splitlines()]
+    assert changes == [["node/n3", "created"], ["node/n1", "configured"], ["node/n4", "created"]]
+    assert '"Bad" is invalid' in result.err
 
 
 def test_delete_on_a_server_honours_dry_run_and_ignore_not_found(

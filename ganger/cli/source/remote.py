@@ -1,6 +1,7 @@
 """Objects of a cluster on a server, through Kubernetes' API."""
 
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from typing import Any
 
 from ganger.cli.errors import FromServer
@@ -10,7 +11,7 @@ from ganger.cli.source.remote_history import fetch_entry_page
 from ganger.cli.source.remote_names import resolve_name_on_server
 from ganger.domain.events import SchedulerConfigured
 from ganger.domain.kube.alpha_groups import to_stored_version
-from ganger.domain.kube.kinds import CLAIM_KINDS, EVENT, Kind, kind_of
+from ganger.domain.kube.kinds import CLAIM_KINDS, EVENT, NODE, POD, Kind, kind_of
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.quantities import to_milli, to_whole_units
@@ -38,6 +39,7 @@ class RemoteObjectReader:
     def __init__(self, url: str, cluster: str, at: str | None = None) -> None:
         self._client = Client(url, cluster)
         self._at = at
+        self._has_just_created = False
 
     @property
     def source(self) -> Client:
@@ -142,14 +144,21 @@ class RemoteObjectReader:
         collection_path = kube_api_path(kind, place, api_version=manifest["apiVersion"])
         name = str(metadata.get("name") or "")
         path = kube_api_path(kind, place, name, manifest["apiVersion"])
+        query = {"dryRun": "All" if dry_run else None}
+        # New objects come in runs, so save the read. A new PodGroup could replace one that labels declare.
+        if self._has_just_created and name and kind in (NODE, POD):
+            with suppress(FromServer):  # it may exist; any other refusal comes again below
+                self._client.request("POST", collection_path, dict, query, manifest)
+                return RequestResult(kind, name, "created", self._client.take_warnings())
         before = self._get_if_exists(path) if name else None
+        self._has_just_created = before is None
         if before is not None and kind in CLAIM_KINDS:
             manifest = merge_controller_written_fields(manifest, before)
         after = self._client.request(
             "POST" if before is None else "PUT",
             collection_path if before is None else path,
             dict,
-            {"dryRun": "All" if dry_run else None},
+            query,
             manifest,
         )
         same = before is not None and _without_computed_fields(after) == _without_computed_fields(before)
