@@ -51,6 +51,8 @@ def run(arguments: Sequence[str], program: str = "ganger") -> int:
             code = ganger.invoke(context)
         sys.stdout.flush()
         return code or 0
+    except MemoryError:  # first, since the other clauses may have to import their classes
+        pass  # reported below: this error and those before it retain the memory that printing needs
     except click.exceptions.Exit as done:
         return done.exit_code
     except KeyboardInterrupt, click.Abort:
@@ -69,8 +71,6 @@ def run(arguments: Sequence[str], program: str = "ganger") -> int:
         return _report_error_and_get_code(f"error: {error}")
     except OSError as error:
         return _report_error_and_get_code(f"error: {format_os_error(error)}")
-    except MemoryError:
-        pass  # reported below: this error and those before it retain the memory that printing needs
     except Exception as error:  # a bug: Python would exit with 1, which means "no"
         if "GANGER_TRACEBACK" in os.environ:
             raise
