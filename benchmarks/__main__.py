@@ -29,7 +29,7 @@ MODULES = {
     "old_log": ("P180",),
     "prune": ("P194", "P195"),
     "preemption": ("P22",),
-    "search": ("P270", "P271"),
+    "search": ("P270", "P271", "P274"),
     "topology": ("P15", "P23", "P26"),
     "kube": ("P20", "P21", "P24"),
     "audit": ("P25",),

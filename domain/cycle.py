@@ -297,7 +297,10 @@ def _attempt_event(state: State, entity: Entity, now: int, result: _AttemptResul
     )
     # An attempt that only repeats its findings refers to the earlier event, so the log stays small. But the
     # reducer writes no conditions for such an attempt, and a new or changed Pod or group may need one. So
-    # after a change of the entity itself, the findings are logged in full.
+    # after a change of the entity itself, the findings are logged in full. So they are after a stopped
+    # search, whose backoff follows from `search_stopped`.
+    if result.search_stopped and result.outcome == "unschedulable":
+        return attempt
     has_failed_before = entity.verdict is not LastOutcome.UNTRIED
     is_unchanged = entity.changed <= entity.snapshot
     if has_failed_before and is_unchanged and findings_digest(attempt) == entity.findings:

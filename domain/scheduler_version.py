@@ -6,7 +6,7 @@ Two programs with the same rules decide the same, whatever their versions (decis
 import re
 
 VERSION = "0.9.0"
-RULES = 12
+RULES = 13
 """Raise it with each change after which a log of the last release would be decided differently.
 
 2: a preemption takes no Pod for a victim only because another program has given it a DisruptionTarget.
@@ -44,6 +44,8 @@ RULES = 12
     A node must declare the features that a Pod needs. Image volumes count for ImageLocality.
     In a real cluster, a gang may preempt although it uses a claim of its PodGroup. A Pod whose claims ganger
     cannot write on a node is not placed there.
+13: under the policy `gpu`, each refusal after a search that reached its limit is logged. The job is retried
+    after a backoff, and only after a change that could make room for it.
 """
 
 SCHEDULER = f"ganger {VERSION}, rules {RULES}"
@@ -81,6 +83,12 @@ def ends_disruptions(scheduler: str) -> bool:
     """Whether a logged ganger version ends the DisruptionTarget of a group that runs again (revision 11)."""
     rules = parse_rules_revision(scheduler)
     return rules is not None and rules >= 11
+
+
+def backs_off_after_stopped_search(scheduler: str) -> bool:
+    """Whether a logged ganger version waits after a search that has reached its limit (revision 13)."""
+    rules = parse_rules_revision(scheduler)
+    return rules is not None and rules >= 13
 
 
 def predates_logged_holds(scheduler: str) -> bool:

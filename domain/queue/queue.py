@@ -35,6 +35,7 @@ from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple, Protocol
 
 import msgspec
+from msgspec.structs import replace
 
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
@@ -102,7 +103,8 @@ class ChangeKind(enum.IntEnum):
     CLAIM = 4
     """Only Pods with volumes or devices see the change, for example a new ResourceSlice."""
     ANY = 5
-    """A filter has failed with an error. After any change, an attempt may not reach that node or device."""
+    """Any change can alter the result, if only by chance: a filter has failed with an error on a node or
+    device that the next attempt may not reach, or a search has reached its limit."""
 
 
 class RefusedRequest(NamedTuple):
@@ -110,13 +112,20 @@ class RefusedRequest(NamedTuple):
 
     `keys` are the topology labels of its child groups. These groups choose their domains by total usage, so
     any Pod in a domain can change the result. The queue never reads `demand`: it keeps it for those who check
-    the free capacity before they try the entity again, such as a `PolicyIndex`.
+    the free capacity before they try the entity again, such as a `PolicyIndex`. Nor does it read `reserved`,
+    the nodes on which the attempt had to leave capacity to others.
     """
 
     shapes: tuple[PodShape, ...]
     pods: int
     keys: tuple[str, ...] = ()
     demand: MinimumDemand | None = None
+    reserved: frozenset[str] = frozenset()
+
+    def without_pod_labels(self) -> RefusedRequest:
+        """Return a copy for hints, which read no labels. An Indexed Job then has one shape."""
+        shapes = (replace(each, peer=each.peer and replace(each.peer, labels=())) for each in self.shapes)
+        return self._replace(shapes=tuple(dict.fromkeys(shapes)))
 
 
 class WakeCondition(NamedTuple):
@@ -207,6 +216,11 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
         """Whether its last attempt found that it does not fit, or not yet."""
         return self.verdict in (LastOutcome.REJECTED, LastOutcome.WAITING)
 
+    @property
+    def has_stopped_search(self) -> bool:
+        """Whether it was refused after a search that reached its limit, so that it may fit nonetheless."""
+        return self.verdict is LastOutcome.REJECTED and self.wakes_on is ChangeKind.ANY
+
     def sort_key(self) -> SortKey:
         """Return the key that orders the entities in the active queue.
 
@@ -227,14 +241,21 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
         )
 
 
+type CouldMakeRoom = Callable[[Entity, RefusedRequest], bool]
+"""Tells whether a change could allow a placement of a refused entity that was not possible before."""
+
+
 class PolicyIndex(Protocol):
-    """A scheduling policy's own index of the entities, by which it retries refused ones without hints."""
+    """A scheduling policy's own index of the entities, by which it retries the refused ones."""
 
     def put(self, entity: Entity, queue: Queue) -> bool:
         """Index an entity of `queue` again, and return whether the policy alone decides when it is tried."""
 
     def drop(self, name: str) -> None:
         """Remove an entity that has left the queue."""
+
+    def note_change(self, queue: Queue, position: int, could_make_room: CouldMakeRoom | None = None) -> None:
+        """Take note of a change in the cluster. Without `could_make_room`, it could help any entity."""
 
     @property
     def has_refused(self) -> bool:
@@ -414,18 +435,24 @@ class Queue:
             if self.policy_index is not None:
                 self.policy_index.drop(name)
 
-    def record_change(self, kind: ChangeKind, position: int) -> None:
-        """Record the log position of a cluster change of this kind, without waking any entity."""
+    def record_change(
+        self, kind: ChangeKind, position: int, could_make_room: CouldMakeRoom | None = None
+    ) -> None:
+        """Record the log position of a cluster change of this kind. Only the policy may wake an entity."""
         self.last_changes[kind] = position
+        if self.policy_index is not None:
+            self.policy_index.note_change(self, position, could_make_room)
 
     def last_change_position(self, kind: ChangeKind) -> int:
         """Return the log position of the last change of this ChangeKind or a lower one; 0 if none."""
         # A change of the kind OWN concerns one entity, which has its position in `Entity.changed`.
         return max(self.last_changes[ChangeKind.FREED : kind + 1], default=0)
 
-    def record_and_wake(self, kind: ChangeKind, position: int) -> None:
+    def record_and_wake(
+        self, kind: ChangeKind, position: int, could_make_room: CouldMakeRoom | None = None
+    ) -> None:
         """Record a change of `kind` at `position` and wake every entity that waits for this kind."""
-        self.record_change(kind, position)
+        self.record_change(kind, position, could_make_room)
         for wake_condition in self.wake_conditions(kind):
             self.wake(wake_condition, position)
 

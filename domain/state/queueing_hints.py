@@ -16,12 +16,15 @@ from waking all entities:
 Rules about other Pods (affinity, spreading) see more than one node. Where it would take long to find out
 whether they matter, the entity is woken: a useless attempt is harmless, a missed change is not.
 
+The policy `gpu` searches for a placement, so scores cannot help. It asks only whether a change could make
+room (`_could_make_room`).
+
 Sources: the hints of kube-scheduler 1.37's plugins; for groups
 docs/decisions/0008-a-rejected-gang-is-retried-only-after-a-relevant-change.md.
 """
 
 from collections.abc import Callable, Container, Mapping, Sequence
-from functools import cache
+from functools import cache, partial
 
 from msgspec.structs import replace
 
@@ -82,10 +85,11 @@ def has_topology_constraint(state: State, entity: Entity) -> bool:
 def wake_on_pod_removed(state: State, node: str, spec: SchedulingSpec, position: int) -> None:
     """Retry the refused entities that may fit now that a Pod has left a node or lost its nomination."""
     queue = state.queue
+    could_make_room = partial(_could_removal_make_room, state, node, spec)
     if spec.peer.terms is not None:  # its anti-affinity may have barred Pods from other nodes, too
-        queue.record_and_wake(ChangeKind.FREED, position)
+        queue.record_and_wake(ChangeKind.FREED, position, could_make_room)
         return
-    queue.record_change(ChangeKind.FREED, position)
+    queue.record_change(ChangeKind.FREED, position, could_make_room)
     if not queue.any_waits_for_change:
         return
     # 1. Wake the entities that are nominated to the node, and all that need volumes or devices.
@@ -96,8 +100,7 @@ def wake_on_pod_removed(state: State, node: str, spec: SchedulingSpec, position:
         return
     facts = state.nodes.facts(node)
     # 2. Wake the entities with more Pods than fitted on the node before. A freed host port helps any number.
-    freed = {PODS: 1, **{resource: int(amount) for resource, amount in spec.shape.requests}}
-    before = _free_amounts_before(state, facts, freed)
+    before = _free_amounts_before(state, facts, _amounts_of(spec.shape))
     for wake_condition in queue.wake_conditions():
         beyond = None
         for shape in wake_condition.shapes:
@@ -116,10 +119,11 @@ def wake_on_pod_removed(state: State, node: str, spec: SchedulingSpec, position:
 def wake_on_pod_placed(state: State, node: str, spec: SchedulingSpec, position: int) -> None:
     """Retry the refused entities that may fit now that a Pod is placed on, or nominated to, a node."""
     queue = state.queue
+    could_make_room = partial(_could_placement_matter, state, node, spec)
     if spec.peer.terms is not None:  # its affinity terms reach other nodes, too
-        queue.record_and_wake(ChangeKind.MOVE, position)
+        queue.record_and_wake(ChangeKind.MOVE, position, could_make_room)
         return
-    queue.record_change(ChangeKind.MOVE, position)
+    queue.record_change(ChangeKind.MOVE, position, could_make_room)
     if not queue.any_waits_for_change or node not in state.nodes:
         return
     facts = state.nodes.facts(node)
@@ -177,7 +181,7 @@ def wake_preemptors_of_unit(state: State, pod: Pod, position: int) -> None:
 
 def _wake_for_inter_pod_rules(state: State, peers: tuple[Peer, ...], position: int) -> None:
     queue = state.queue
-    queue.record_change(ChangeKind.RULE, position)
+    queue.record_change(ChangeKind.RULE, position, partial(_could_make_room, state, peers))
     for wake_condition in queue.wake_conditions(ChangeKind.RULE):
         beyond = None
         for peer in peers:
@@ -197,12 +201,13 @@ def wake_on_claim_change(state: State, kind: str, position: int, *, was_in_use: 
     its first members may then go to other nodes.
     """
     queue = state.queue
+    could_make_room = partial(_could_make_room, state, ())
     if kind == DEVICE_CLASS.name:  # it may serve an extended resource of Pods without claims
         queue.record_and_wake(ChangeKind.FREED, position)
     elif was_in_use or kind not in _CLAIM_KINDS:
-        queue.record_and_wake(ChangeKind.CLAIM, position)
+        queue.record_and_wake(ChangeKind.CLAIM, position, could_make_room)
     else:
-        queue.record_change(ChangeKind.CLAIM, position)
+        queue.record_change(ChangeKind.CLAIM, position, could_make_room)
         for wake_condition in queue.wake_conditions(ChangeKind.CLAIM):
             queue.wake(
                 wake_condition, position, beyond=0 if wake_condition.change_kind is ChangeKind.ANY else 1
@@ -297,7 +302,81 @@ def _has_node_improved(state: State, shape: PodShape, before: NodeFacts | None, 
     )
 
 
+# Whether a change could make room, whatever the scores are
+
+
+def _could_make_room(state: State, peers: Sequence[Peer], entity: Entity, request: RefusedRequest) -> bool:
+    """Whether a change that frees no resource could allow a placement. `peers` are the changed Pods."""
+    if state.config.added_plugins or state.has_claims(state.pending_pods_of(entity)):
+        return True
+    return any(_hard_rule_matches(state, shape, peer) for shape in request.shapes for peer in peers)
+
+
+def _could_removal_make_room(
+    state: State, node: str, spec: SchedulingSpec, entity: Entity, request: RefusedRequest
+) -> bool:
+    if _could_make_room(state, (spec.peer,), entity, request):
+        return True
+    if not entity.has_stopped_search and spec.extended:
+        return True  # see `_could_placement_matter`
+    return _is_in_the_way(state, node, spec, request, has_left=True)
+
+
+def _could_placement_matter(
+    state: State, node: str, spec: SchedulingSpec, entity: Entity, request: RefusedRequest
+) -> bool:
+    if _could_make_room(state, (spec.peer,), entity, request):
+        return True
+    if entity.has_stopped_search:
+        return False
+    # A search that has finished would find nothing again. But on other nodes it could reach its limit, which
+    # is logged, so a cache must not hide that. The search also tells nodes apart by GPUs and nominations.
+    if spec.extended or state.nominated or state.daemons.nominated:
+        return True
+    return _is_in_the_way(state, node, spec, request, has_left=False)
+
+
+def _is_in_the_way(
+    state: State, node: str, spec: SchedulingSpec, request: RefusedRequest, *, has_left: bool
+) -> bool:
+    """Whether a Pod on `node` can reduce the room for a refused entity, or could before it left."""
+    has_anti_affinity = spec.peer.terms is not None and bool(spec.peer.terms.anti_affinity)
+    if has_anti_affinity or node in request.reserved:
+        return True
+    if node not in state.nodes:
+        return False
+    facts = state.nodes.facts(node)
+    if not any(_is_node_eligible(state, facts, shape) for shape in request.shapes):
+        return False
+    if any(ports_conflict(spec.shape.host_ports, shape.host_ports) for shape in request.shapes):
+        return True
+    taken = _amounts_of(spec.shape)
+    free = _free_amounts_before(state, facts, taken if has_left else dict.fromkeys(taken, 0))
+    usable = _most_usable_amounts(facts, request.shapes, request.pods)
+    return any(free[resource] < usable[resource] for resource in taken if resource in usable)
+
+
+def _most_usable_amounts(facts: NodeFacts, shapes: Sequence[PodShape], pods: int) -> dict[str, int]:
+    """Return an upper bound on what `pods` Pods of these shapes can use of each resource of a node.
+
+    For example, a node with 8 GPUs takes at most 8 Pods that need a GPU and up to 3 cpu. So they use at most
+    24 cpu, and more free cpu than that makes no difference.
+    """
+    requests = [_amounts_of(shape) for shape in shapes]
+    largest: dict[str, int] = {}
+    for resource in {resource for each in requests for resource in each}:
+        amounts = [each.get(resource, 0) for each in requests]
+        largest[resource] = max(amounts)
+        if smallest := min(amounts):
+            pods = min(pods, int(facts.allocatable.get(resource, 0)) // smallest)
+    return {resource: pods * amount for resource, amount in largest.items()}
+
+
 # What was free on a node
+
+
+def _amounts_of(shape: PodShape) -> dict[str, int]:
+    return {PODS: 1, **{resource: int(amount) for resource, amount in shape.requests}}
 
 
 def _free_amounts_before(state: State, facts: NodeFacts, freed: Mapping[str, int]) -> dict[str, int]:
@@ -397,7 +476,7 @@ def _preference_matches(state: State, shape: PodShape, peer: Peer) -> bool:
 def _spread_rule_matches(shape: PodShape, peer: Peer, *, hard: bool) -> bool:
     """Whether a topology spread constraint of the shape selects the other Pod, even if terminating."""
     assert shape.peer is not None
-    stays = replace(peer, leaving=False)
+    stays = replace(peer, leaving=False) if peer.leaving else peer
     return any(
         counts_for_spread(constraint, shape.peer.namespace, stays)
         for constraint in shape.spread

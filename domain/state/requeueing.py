@@ -14,6 +14,7 @@ from ganger.domain.objects import (
 )
 from ganger.domain.queue.backoff import backoff_end_time, backoff_us
 from ganger.domain.queue.queue import ChangeKind, Entity, LastOutcome, RefusedRequest
+from ganger.domain.scheduler_version import backs_off_after_stopped_search
 from ganger.domain.state import queueing_hints as hints
 from ganger.domain.state.asks import refused_request_of
 from ganger.domain.state.conditions import set_conditions_after_attempt
@@ -190,15 +191,30 @@ def record_attempt(state: State, attempt: ev.GroupAttempted, position: int, _: i
         raise CorruptLog(
             f"same as the attempt at {attempt.same_as}, but the last findings are at {entity.findings_at}"
         )
-    # 3. Requeue. Under the policy `gpu` a refusal has no backoff: the cycle checks for free capacity.
+    # 3. Requeue. Under the policy `gpu`, the cycle checks for free capacity, so only a search that has
+    # reached its limit has a backoff.
     if state.gpu.policy is not None and entity.verdict is LastOutcome.REJECTED:
         entity.due_us, entity.woken = attempt.at, 0
+        if attempt.search_stopped and backs_off_after_stopped_search(attempt.scheduler):
+            entity.wakes_on = ChangeKind.ANY
+            entity.due_us += _search_backoff_us(state, entity, asks)
+            entity.woken = state.queue.last_change_position(entity.wakes_on)
         state.queue.put(entity, asks)
         return
     # The backoff depends on the number of Pods that return to the queue. A cycle drops the members that are
     # being deleted, but an error ends the cycle before that.
     queued = len(pending) if entity.verdict is LastOutcome.ERROR else asks.pods
     _requeue(state, entity, attempt.at, asks, queued)
+
+
+def stopped_search_time(state: State, entity: Entity) -> int:
+    """Return the time of the last attempt of an entity in `Backlog.stopped`."""
+    return entity.due_us - _search_backoff_us(state, entity, state.queue.last_refused_request(entity))
+
+
+def _search_backoff_us(state: State, entity: Entity, asks: RefusedRequest) -> int:
+    initial, longest = state.config.initial_backoff_us, state.config.max_backoff_us
+    return backoff_us(entity.unschedulable, asks.pods, initial=initial, longest=longest)
 
 
 def simulate_repeated_refusal(

@@ -178,7 +178,8 @@ def entities_with_missed_retry(state: State, now: int) -> list[str]:
 
     Any result is a scheduler bug. Progress is a binding, a nomination or an eviction. For a single Pod, only
     evictions on its nominated node count, since kube-scheduler does not retry it for the others. Under the
-    policy `gpu`, the result is empty while any decision is due.
+    policy `gpu`, the result is empty while any decision is due. It leaves out a job whose search has reached
+    its limit, since any attempt of such a job could succeed by chance.
     """
     if state.policy is not None and decide(state, now) is not None:
         return []
@@ -188,6 +189,7 @@ def entities_with_missed_retry(state: State, now: int) -> list[str]:
         if entity.gate is None
         and entity.verdict is not LastOutcome.UNTRIED
         and not state.queue.is_woken(entity)
+        and not entity.has_stopped_search
         and any(
             _event_proves_missed_retry(state, entity, made)
             for made in decide_ignoring_queue_state(state, entity.name, now).payloads[1:]

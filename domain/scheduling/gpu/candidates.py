@@ -2,15 +2,17 @@
 
 A refused entity is left out if the nodes cannot take enough Pods of its `MinimumDemand` (`CapacityBound`).
 The nodes that it avoids do not count for it. Held nodes count only if it is exempt from a hold.
+A group is also left out while its last refusal stands (`standing_refusals`).
 
 The work follows the entities that come out, not those that wait. A whole class of demands is left out if its
 least demand cannot be met, and a demand of another class is checked only when its first entity is next. A
 demand that cannot be met is remembered until capacity is freed or a reservation changes.
 """
 
-from collections.abc import Hashable, Iterator, Sequence
+from collections.abc import Hashable, Iterator
 from functools import cached_property, partial
 from heapq import heappop, heappush, merge
+from itertools import filterfalse
 from typing import Final, NamedTuple
 
 from ganger.domain.objects import Pod
@@ -26,8 +28,9 @@ from ganger.domain.scheduling.gpu.contenders import hold_order_key
 from ganger.domain.scheduling.gpu.holds import is_exempt_from_hold
 from ganger.domain.scheduling.gpu.order import GpuOrder, LazyBucket
 from ganger.domain.scheduling.gpu.release import releasable_gangs
-from ganger.domain.scheduling.gpu.reservation import Reservation, ReservationPurpose
+from ganger.domain.scheduling.gpu.reservation import ReservationPurpose
 from ganger.domain.scheduling.gpu.reservations import active_reservations
+from ganger.domain.scheduling.gpu.standing_refusals import does_refusal_stand
 from ganger.domain.state.deadlines import latest_deadline, time_limits_revision
 from ganger.domain.state.gpu.demand_classes import DemandClass
 from ganger.domain.state.state import State
@@ -41,6 +44,7 @@ def entities_worth_attempting(
     """Yield, in scheduling order, the jobs due for an attempt and the refused jobs that may fit now."""
     queue, backlog = state.queue, state.gpu.backlog
     reserved, capacity = active_reservations(state, now), _FitChecker(state, now)
+    stays_refused = partial(does_refusal_stand, state, now=now)
     # 1. An entity with a reservation or a nominated node may use capacity that others in its bucket may not.
     # It is always a candidate, unless it only holds nodes: then it is checked against its own bound.
     holders = {each.entity for each in capacity.holds}
@@ -52,16 +56,16 @@ def entities_worth_attempting(
         if (demand := backlog.refused.demand_of(name)) is None
         or capacity.may_fit(demand, name, backfills=True)
     }
-    individuals = sorted(
-        (queue.entities[name] for name in individual_names if name in queue.entities), key=order
-    )
+    queued = (name for name in individual_names if name in queue.entities)
+    individuals = sorted((queue.entities[name] for name in filterfalse(stays_refused, queued)), key=order)
     # 2. All other entities are in buckets. Those without a demand, such as new entities, need no capacity.
     buckets: list[LazyBucket] = [(line[0][0], iter(line)) for line in backlog.without_demand.lines.values()]
     for of_class in backlog.classes.by_rounded.values():
-        buckets += capacity.buckets_that_may_fit(of_class)
+        if not all(map(stays_refused, of_class.entity_names())):
+            buckets += capacity.buckets_that_may_fit(of_class)
 
     def is_candidate(entity: Entity) -> bool:
-        if entity.name in reserved_or_nominated or entity.name in holders:
+        if entity.name in reserved_or_nominated or entity.name in holders or stays_refused(entity.name):
             return False
         if (demand := backlog.refused.demand_of(entity.name)) is not None:
             return capacity.may_start(entity, demand)
@@ -76,16 +80,12 @@ def entities_worth_attempting(
     return merge(individuals, others, key=order) if individuals else others
 
 
-def reservations_and_releasable_gangs(state: State, now: int) -> tuple[Sequence[Reservation], list[str]]:
-    """Return the active reservations and the incomplete gangs that may be evicted. Both change over time."""
-    return active_reservations(state, now), [root.subject for root in releasable_gangs(state, now)]
-
-
 class _FitChecker:
     """Checks cheaply, with a cache, whether waiting jobs might fit, using `CapacityBound`."""
 
     def __init__(self, state: State, now: int) -> None:
-        reserved, released = reservations_and_releasable_gangs(state, now)
+        reserved = active_reservations(state, now)
+        released = [root.subject for root in releasable_gangs(state, now)]
         room = [(each.entities, each.priority, each.purpose, each.shares) for each in reserved]
         stamp = state.queue.last_changes[ChangeKind.FREED], room, released
         self.holds = [each for each in reserved if each.purpose is ReservationPurpose.LONG_WAIT]

@@ -4,10 +4,14 @@ The rule: go through the queue in its order. The next decision is the first atte
 or has changed, or the first attempt of a refused entity that has an effect. A refusal that only repeats is
 not logged.
 
-To try every refused entity after every event would be slow. Two shortcuts do not change the result:
+To try every refused entity after every event would be slow. Three shortcuts do not change the result:
 
 - A refused entity is skipped if the nodes cannot take enough of its Pods (`entities_worth_attempting`).
 - If the capacity is there but a filter refuses the Pods, the attempt is not repeated until something changes.
+- If that refusal proves that a group has no placement, it is not repeated until a change could make room.
+
+A search that has reached its limit is the exception to the rule: it is logged, and it has a backoff. See
+`standing_refusals` for that, and for the last shortcut.
 """
 
 from collections.abc import Hashable
@@ -15,13 +19,18 @@ from collections.abc import Hashable
 from ganger.domain.events import PreemptionPaused
 from ganger.domain.queue.queue import Entity, Lane, LastOutcome
 from ganger.domain.scheduling.decision import Decision
-from ganger.domain.scheduling.gpu.avoided_nodes import node_refusals_of_job
-from ganger.domain.scheduling.gpu.candidates import (
-    entities_worth_attempting,
-    reservations_and_releasable_gangs,
+from ganger.domain.scheduling.gpu.avoided_nodes import (
+    node_refusals_of_job,
 )
+from ganger.domain.scheduling.gpu.candidates import entities_worth_attempting
 from ganger.domain.scheduling.gpu.order import GpuOrder, namespaces_compete
 from ganger.domain.scheduling.gpu.reservations import active_reservations, reservations_for_others
+from ganger.domain.scheduling.gpu.standing_refusals import (
+    Restrictions,
+    does_refusal_stand,
+    remember_refusal,
+    restrictions_of,
+)
 from ganger.domain.scheduling.policy import Attempt
 from ganger.domain.state.gpu.pauses import preemption_pause
 from ganger.domain.state.state import State
@@ -36,10 +45,13 @@ def next_decision(
     """
     queue = state.queue
     due = queue.next_entity_to_try(now)
-    # 1. If nothing is refused or reserved, and no namespaces compete, the head of the queue is next.
-    if not (state.gpu.backlog.has_refused or active_reservations(state, now) or namespaces_compete(state)):
+    # 1. If all refusals stand, nothing is reserved, and no namespaces compete, the head of the queue is next.
+    refused = (name for line in state.gpu.backlog.refused.lines.values() for _, name in line)
+    needs_order = ahead_of is not None or not all(does_refusal_stand(state, name, now) for name in refused)
+    if not (needs_order or active_reservations(state, now) or namespaces_compete(state)):
         return None if due is None else attempt(due)
-    refused_again: set[Hashable] = state.cached(next_decision, _cluster_change_cache_key(state, now), set)
+    last_change = tuple(queue.last_changes), len(state.listed), state.observed
+    refused_again = state.cached(next_decision, last_change, dict[Hashable, Restrictions])
     # 2. Go through the entities that may fit, in their order.
     order = GpuOrder(state, now)
     for entity in entities_worth_attempting(state, now, order, due):
@@ -50,15 +62,23 @@ def next_decision(
             return attempt(entity)
         if not entity.rejected or entity.gate is not None:
             continue
-        # 4. A refused entity is tried, unless an equal attempt has failed since the last change.
-        if (key := _equal_attempts_key(state, entity, now)) in refused_again:
+        # 4. A stopped search is repeated after its backoff, or at once if time has changed what it may do.
+        if entity.has_stopped_search:
+            if queue.is_woken(entity):
+                continue
+            return attempt(entity)
+        # 5. Any other refused entity is tried, unless an equal attempt has failed since the last change.
+        key, restrictions = _equal_attempts_key(state, entity, now), restrictions_of(state, entity, now)
+        if refused_again.get(key) == restrictions:
             continue
         decision = attempt(entity)
-        # 5. Its attempt is logged only if it has an effect.
+        # 6. Its attempt is logged only if it has an effect.
         if attempt_has_effect(state, entity, decision):
             return decision
         if len(decision.payloads) == 1 and decision.attempt.outcome != "waitingOnPreemption":
-            refused_again.add(key)
+            refused_again[key] = restrictions
+            if decision.attempt.outcome == "unschedulable":
+                remember_refusal(state, entity, restrictions)
     return None
 
 
@@ -66,33 +86,12 @@ def attempt_has_effect(state: State, entity: Entity, decision: Decision) -> bool
     """Whether retrying a refused job did something worth logging, such as binding or evicting Pods."""
     if decision.bindings or decision.victims or isinstance(decision.payloads[-1], PreemptionPaused):
         return True
+    if decision.attempt.search_stopped and decision.attempt.outcome == "unschedulable":
+        return True  # its backoff begins
     # Other events only change a nomination or deallocate devices. They count if the cluster has changed since
     # the last attempt, but not for a preemptor that waits for victims: it is retried after its backoff.
     has_changed = max(state.queue.last_changes) > entity.snapshot
     return len(decision.payloads) > 1 and entity.verdict is LastOutcome.REJECTED and has_changed
-
-
-def _cluster_change_cache_key(state: State, now: int) -> object:
-    """A value that differs after each change that an attempt can notice."""
-    return (
-        tuple(state.queue.last_changes),
-        len(state.listed),
-        state.observed,
-        _hold_exemption_cache_key(state, now),
-    )
-
-
-def _hold_exemption_cache_key(state: State, now: int) -> object:
-    """A value that differs whenever an unchanged entity may have become exempt from a reservation."""
-    deadlines = state.position if state.gpu.holds and state.read_objects else None  # of Jobs and Workloads
-    # A gang that Kueue has admitted holds early, so an older gang can become exempt by time alone.
-    holders = (state.queue.entities[name] for name in state.gpu.holds if name in state.queue.entities)
-    moment = now if any(each.admitted_us is not None for each in holders) else None
-    # So can a gang whose pause has ended. Likewise, an avoided node can be tried again.
-    setbacks = state.gpu.setbacks
-    ends = setbacks.expiry_times()
-    avoided = ends and (dict(setbacks.device_errors), sorted(at for at in ends if at > now))
-    return reservations_and_releasable_gangs(state, now), state.policy, deadlines, moment, avoided
 
 
 def _equal_attempts_key(state: State, entity: Entity, now: int) -> Hashable:

@@ -125,7 +125,8 @@ class PodKinds:
         unbound = [self._without_rules_that_follow_members(shape) for shape in self.shapes]
         self.follows_members = [each != shape for each, shape in zip(unbound, self.shapes, strict=True)]
         self.nodes: Mask = np.array([feasible_nodes(usage, shape) for shape in unbound])
-        self.requests, self.free = _requests_and_free_amounts(self.shapes, usage)
+        self.requests, free = _requests_and_free_amounts(self.shapes, usage)
+        self.free = _without_surplus(free, self.requests, len(self.number_of))
         self.has_claims = any(shape.claimant or shape.from_devices for shape in self.shapes)
         self.is_decided_by_nodes = not (self.has_claims or any(self.follows_members))
         self.conflicts: Mask = np.zeros((len(kinds), len(kinds)), dtype=np.bool_)
@@ -230,3 +231,17 @@ def _requests_and_free_amounts(
         if any(column in dict(each.if_offered) for each in vectors):  # devices serve it on the other nodes
             free[usage.allocatable[column] == 0, index] = _UNLIMITED
     return requests, free
+
+
+def _without_surplus(free: AmountArray, requests: AmountArray, pods: int) -> AmountArray:
+    """Cut the free amounts of each node down to the most that `pods` Pods with these requests can use there.
+
+    So a Pod that takes only from the surplus changes no step of a search. The queueing hints rely on that.
+    """
+    fitting = np.full(len(free), pods)
+    for amounts, smallest in zip(free.T, requests.min(axis=0).tolist(), strict=True):
+        if smallest:
+            fitting = np.minimum(fitting, amounts // smallest)
+    largest, fitting = requests.max(axis=0), fitting[:, np.newaxis]
+    usable: AmountArray = np.where(free // largest >= fitting, fitting * largest, free)
+    return usable

@@ -15,7 +15,7 @@ from ganger.domain import events as ev
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.policy import FAIR
 from ganger.domain.objects import Pod
-from ganger.domain.queue.queue import LastOutcome
+from ganger.domain.queue.queue import Entity, LastOutcome, RefusedRequest
 from ganger.domain.state.gpu import (
     failed_starts,
     idle_nominations,
@@ -75,6 +75,8 @@ def reduce_with_gpu_policy(
             before = job_records.capture_pod_before_event(state, key, payload)
     if type(payload) is ev.PodAssumed and payload.group:
         failed_starts.note_gang_before_binding(state, payload.group)
+    if gpu.backlog.stopped:
+        _wake_stopped_searches_if_restricted(state, payload, position)
     # 2. Apply the event.
     if type(payload) in POD_KEY_FIELDS and (
         gpu.holds or setbacks.refusals or setbacks.device_errors or setbacks.preemptions
@@ -112,6 +114,32 @@ def reduce_with_gpu_policy(
         if isinstance(payload, ev.PodBound):  # or BindingCompleted
             pauses.drop_pause_if_started(state, state.pods[payload.pod])
         pauses.drop_ended_pauses(state)
+    # 6. Tell the refused entities of the changes that no queueing hint reports.
+    if isinstance(payload, (ev.ClusterObserved, ev.KindListed)):
+        gpu.backlog.note_change(state.queue, position)
+    if gpu.backlog.stopped:
+        _wake_stopped_searches_if_restricted(state, payload, position)
+
+
+def _wake_stopped_searches_if_restricted(state: State, payload: ev.Payload, position: int) -> None:
+    """Wake the entities whose search has stopped, if the policy has a record that may restrict a job.
+
+    Almost any event can move or end a reservation, or allow a release, and only the cycle can tell. So this
+    is called both before and after an event, and only the backoff limits the searches.
+    """
+    if isinstance(payload, ev.GroupAttempted) and payload.search_stopped:
+        return  # else two such entities would wake each other for ever
+    gpu = state.gpu
+    keeps_capacity = state.nominated or gpu.vacancies or gpu.lost_replicas
+    if keeps_capacity or gpu.setbacks.has_refusing_nodes:
+        gpu.backlog.wake_stopped(state.queue, position)
+        return
+
+    def is_restricted(entity: Entity, _: RefusedRequest) -> bool:
+        others_hold = any(name != entity.name for name in gpu.holds)
+        return others_hold or pauses.preemption_pause(state, entity) is not None
+
+    gpu.backlog.wake_stopped(state.queue, position, is_restricted)
 
 
 def _reorder_returning_pods(

@@ -153,6 +153,8 @@ def is_preemptor_without_backoff(state: State, entity: Entity) -> bool:
 
 def describe_retry_trigger(state: State, entity: Entity, now: int) -> str:
     """Describe when a refused `entity` is retried, as precisely as the queueing hints allow."""
+    if entity.has_stopped_search:
+        return f"when a change could make room for it{reserved_nodes_clause(state, entity, now)}"
     if state.policy is not None:
         return f"as soon as it can start{reserved_nodes_clause(state, entity, now)}"
     when = "when its nominated node changes, " if entity.verdict is LastOutcome.WAITING else "when "
