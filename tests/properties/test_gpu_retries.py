@@ -16,7 +16,7 @@ from ganger.domain.state.asks import demand_of
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.testing import MemoryCluster, configuration, node, pod
 from ganger.testing.manifests import priority_class
-from support.reference.roles import HOST, RACK, REQUIRED, draw_world, manifests_of
+from support.reference.roles import HOST, RACK, REQUIRED, draw_world, fits, manifests_of
 from support.suite.rounds import rounds
 
 LONGEST_BACKOFF = 30
@@ -54,13 +54,15 @@ def cluster_with_refused_job(rng):
             world = world._replace(roles=roles)
         if rng.random() < 0.5:  # so that most small Pods leave enough cpu
             world = world._replace(hosts=[each._replace(cpu=4 * each.cpu) for each in world.hosts])
+        if not fits(world):  # else the other Pods are not what stops it
+            continue
         cluster = Checked(priority_class("low", -1), priority_class("high", 1))
         settings = {"siblings": rng.choice(("lean", "lean", "greedy")), "holdFactor": 0}
         settings["holdAfter"] = rng.choice(("never", "never", "40s"))
         cluster.configure(configuration(ganger={"policy": "gpu", **settings}))
         manifests = manifests_of(world)
         cluster.apply(manifests[: len(world.hosts)])
-        cluster.apply([other_pod(rng, world, f"old-{number}") for number in range(rng.randint(0, 4))])
+        cluster.apply([other_pod(rng, world, f"old-{number}") for number in range(rng.randint(2, 6))])
         cluster.decide().apply(manifests[len(world.hosts) :])
         job = cluster.decide().job()
         # A plain lack of capacity needs no attempt, so it would test nothing here.
@@ -107,7 +109,7 @@ def attempt_would_have_effect(cluster):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(rounds(3, full=150)))
+@pytest.mark.parametrize("seed", range(rounds(6, full=150)))
 def test_remembered_refusal_changes_no_decision(seed):
     rng = random.Random(seed)
     cluster, world = cluster_with_refused_job(rng)
@@ -120,7 +122,7 @@ def test_remembered_refusal_changes_no_decision(seed):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(rounds(3, full=150)))
+@pytest.mark.parametrize("seed", range(rounds(6, full=150)))
 def test_job_whose_search_stopped_is_retried_after_each_change_that_makes_it_fit(seed, monkeypatch):
     def fits_without_limit():
         with monkeypatch.context() as unlimited:
@@ -142,14 +144,14 @@ def test_job_whose_search_stopped_is_retried_after_each_change_that_makes_it_fit
         change_something(rng, cluster, world, f"new-{number}")
         if cluster.run(LONGEST_BACKOFF).job() is None or not cluster.job().has_stopped_search:
             break
-        fits = fits_without_limit()
-        if fits and not fitted:
+        fits_now = fits_without_limit()
+        if fits_now and not fitted:
             assert cluster.job().attempts > attempts or cluster.job().due_us > cluster.now
-        fitted = fits
+        fitted = fits_now
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(rounds(3, full=150)))
+@pytest.mark.parametrize("seed", range(rounds(6, full=150)))
 def test_search_takes_the_same_steps_while_its_refusal_is_remembered(seed, monkeypatch):
     """Otherwise a new process could reach the limit, and log that, where an old one does not search."""
     made = []
