@@ -30,9 +30,6 @@ higher priority leaves these nodes. A futile hold pauses for as long as it has l
 with each pause. During the pause, gangs with the same requests that wait behind the holder get no hold
 either. A gang that requests GPUs competes only for nodes with GPUs.
 
-To choose nodes takes a search. So a gang whose search has reached its limit can begin a hold only when it is
-tried (`retry`), or when it first may hold.
-
 Expected ends move with the clock, which alone must not cause a new hold in the log. So a review sees the
 State at the time of its last event, or at the last of the review's own timers that has passed since.
 """
@@ -87,7 +84,6 @@ from ganger.domain.state.gpu.demand_classes import DemandClass
 from ganger.domain.state.gpu.job_records import is_in_return_window
 from ganger.domain.state.gpu.pauses import exponential_backoff
 from ganger.domain.state.gpu.policy_state import HeldNodes
-from ganger.domain.state.requeueing import stopped_search_time
 from ganger.domain.state.state import State
 
 
@@ -263,7 +259,7 @@ class _HoldReview:
         """The gangs that should hold nodes, each with the nodes that it competes for."""
         self._bounds: dict[DemandClass, HoldBounds] = {}
         self._first_chance: int | None = None
-        """The first later time at which a hold that takes too long could be in time, or a backoff ends."""
+        """The first later time at which one of the holds that take too long could be in time."""
         self._with_room: list[tuple[str, HoldChoice]] = []
         self._overdue = self._contenders.gangs_eligible_to_hold(self._can_skip_demand_class)
         self._next = next(self._overdue, None)
@@ -273,10 +269,7 @@ class _HoldReview:
         if (entity := self._next) is None:
             return False
         is_last = False
-        if self._waits_for_next_search(entity):
-            if self._state.queue.is_woken(entity):
-                self._first_chance = self._earliest_future_time((self._first_chance, entity.due_us))
-        elif self.needs_hold(entity):
+        if self.needs_hold(entity):
             candidate = self._cached_hold_candidate(entity)
             outcome = self._outcomes[entity.name] = self._decide_hold(entity, candidate)
             if isinstance(outcome, NoHold):
@@ -290,17 +283,6 @@ class _HoldReview:
                 is_last = bool(self._holders_contested_nodes().all())  # then no later gang can hold
         self._next = None if is_last else next(self._overdue, None)
         return True
-
-    def _waits_for_next_search(self, entity: Entity) -> bool:
-        """Whether a gang without a hold is left out until its retry, since its last search has stopped."""
-        state = self._state
-        if not entity.has_stopped_search or entity.name in state.gpu.holds:
-            return False
-        if entity.last_attempt == state.position:
-            return False
-        if state.queue.is_woken(entity):
-            return self.now < entity.due_us
-        return may_hold_nodes_now(state, entity, stopped_search_time(state, entity))
 
     def _review_remaining_gangs(self) -> None:
         while self._review_next_gang():

@@ -130,7 +130,11 @@ def _wake_stopped_searches_if_restricted(state: State, payload: ev.Payload, posi
     if isinstance(payload, ev.GroupAttempted) and payload.search_stopped:
         return  # else two such entities would wake each other for ever
     gpu = state.gpu
-    keeps_capacity = state.nominated or gpu.vacancies or gpu.lost_replicas
+    # An entry that only counts the members that have succeeded reserves nothing.
+    lacks_members = any(
+        each.expected or each.before_binding or each.short_us is not None for each in gpu.vacancies.values()
+    )
+    keeps_capacity = state.nominated or state.absent or lacks_members or gpu.lost_replicas
     if keeps_capacity or gpu.setbacks.has_refusing_nodes:
         gpu.backlog.wake_stopped(state.queue, position)
         return

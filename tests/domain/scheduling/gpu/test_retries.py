@@ -95,12 +95,24 @@ def test_unrelated_pod_causes_no_search(searches, spec):
 
 
 @pytest.mark.usefixtures("stopped")
-@pytest.mark.parametrize("hold_after", ["0s", "1m"])
-def test_unrelated_pod_causes_no_search_for_a_hold(searches, hold_after):
-    cluster = GpuCluster(*nodes(4, per_rack=2), holdAfter=hold_after).submit(gang()).run(100)
+def test_a_gang_with_a_succeeded_member_causes_no_search(searches):
+    cluster = GpuCluster(*nodes(4, per_rack=2)).submit(
+        [group("done", 2), *small("done-0", group="done"), *job("done-1", 0, runs=1, group="done")]
+    )
+    cluster.run(10).submit(gang()).run(100)
+    assert cluster.state.gpu.vacancies
     searches.clear()
     come_and_go(cluster, "small")
     assert searches == []
+
+
+@pytest.mark.usefixtures("stopped")
+def test_unrelated_pod_does_not_cancel_a_coming_hold():
+    third = node("third", gpu=8, labels={"rack": "r2"})
+    cluster = GpuCluster(*nodes(4, per_rack=2), third, holdAfter="1m")
+    cluster.submit(job("other", 8, node="third", activeDeadlineSeconds=3000), gang()).run(100)
+    assert not cluster.held()
+    assert "third" in cluster.submit(small(node="n0")).run(2700).held()["gang"]
 
 
 def relabel(cluster):
