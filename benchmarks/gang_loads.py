@@ -68,7 +68,7 @@ def nodes_of(load: Load) -> list[Manifest]:
 
 
 def create_job(cluster: RealCluster, load: Load, name: str, scheduler_name: str) -> list[Manifest]:
-    """Create one Job, after its PodGroup if the control plane has those. Return the Pods that it needs."""
+    """Create one Job. Return its PodGroup, if the control plane has those, and then its Pods."""
     member = pod(
         name,
         cpu="100m",
@@ -80,9 +80,10 @@ def create_job(cluster: RealCluster, load: Load, name: str, scheduler_name: str)
     )
     metadata, spec = {"annotations": member["metadata"]["annotations"]}, member["spec"]
     spec["containers"][0]["env"] = [{"name": key, "value": value} for key, value in _ENV.items()]
+    groups = []
     if has_pod_groups():
         constraints = topology_constraint(_RACK) if load.in_racks else {}
-        cluster.create(group(name, load.size, **constraints))
+        groups.append(group(name, load.size, **constraints))
         spec["schedulingGroup"] = {"podGroupName": name}
     else:
         metadata["labels"] = gang_labels(name, load.size)
@@ -98,7 +99,7 @@ def create_job(cluster: RealCluster, load: Load, name: str, scheduler_name: str)
         },
     }
     stored = cluster.client.post(cluster.paths["Job"], json=job).raise_for_status().json()
-    return [_pod_of(stored, index) for index in range(load.size)]
+    return [*groups, *(_pod_of(stored, index) for index in range(load.size))]
 
 
 def _pod_of(job: Manifest, index: int) -> Manifest:

@@ -1,8 +1,8 @@
 """`ganger schedule` and the real kube-scheduler bind the same gangs, on the same real API server.
 
 Only one scheduler runs at a time. It has read the cluster and bound one Pod. Then it is paused while the
-gangs are created, and the time runs from then until a watch has shown every binding. If the gangs come one by
-one, it is not paused, and each time runs from the reply to the creation of a gang's last Pod.
+groups and Pods are created, and the time runs from then until a watch has shown every binding. If the gangs
+come one by one, it is not paused, and each time runs from the reply to the creation of a gang's last Pod.
 
 The reference for the cpu is the program that the variable `BASELINE` names, such as the `ganger` of the last
 release. Without it, the reference is kube-scheduler. ganger runs with its default policy, `gpu`, and
@@ -158,11 +158,15 @@ def _all_at_once(
     def create_gang(number: int) -> list[Manifest]:
         return create_job(cluster, load, f"gang-{number:03}", scheduler.name_in_pods)
 
+    with ThreadPoolExecutor(kube.CLIENTS) as pool:
+        manifests = list(chain.from_iterable(pool.map(create_gang, range(load.gangs))))
+    # After a pause of ten seconds, ganger has lost its lease, and the time includes a new start.
+    paused_at = time.perf_counter()
     with paused(process):
-        with ThreadPoolExecutor(kube.CLIENTS) as pool:
-            pods = list(chain.from_iterable(pool.map(create_gang, range(load.gangs))))
-        create_all(cluster, pods)
-        names, cpu_before_s = _names(pods), cpu_s(pid_of(process))
+        create_all(cluster, [each for each in manifests if each["kind"] == "PodGroup"])
+        create_all(cluster, [each for each in manifests if each["kind"] == "Pod"])
+        names, cpu_before_s = _names(manifests), cpu_s(pid_of(process))
+        print(f"paused for {time.perf_counter() - paused_at:.1f} s", file=sys.stderr)
         start = time.perf_counter()  # the scheduler may take our core as soon as it goes on
     yield Cost(watch.bound_at(names) - start, cpu_s(pid_of(process)) - cpu_before_s)
 
@@ -182,5 +186,6 @@ def _one_by_one(
         yield Cost(watch.bound_at(_names(pods)) - start, cpu_s(pid_of(process)) - cpu_before_s)
 
 
-def _names(pods: list[Manifest]) -> list[str]:
-    return [each["metadata"]["name"] for each in pods]
+def _names(manifests: list[Manifest]) -> list[str]:
+    """The names of the Pods."""
+    return [each["metadata"]["name"] for each in manifests if each["kind"] == "Pod"]
