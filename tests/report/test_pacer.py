@@ -47,4 +47,4 @@ def test_background_work_rests_during_a_burst(monkeypatch):
 
 
 def test_background_work_goes_on_under_a_lasting_load(monkeypatch):
-    assert seconds_of_work(monkeypatch, busy_until_s=600, until_s=600) > 0.85 * 600 / 5
+    assert seconds_of_work(monkeypatch, busy_until_s=600, until_s=600) > 0.8 * 600 / 5

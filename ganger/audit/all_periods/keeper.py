@@ -18,6 +18,7 @@ from typing import Final
 import msgspec
 
 from ganger.domain.errors import GangerError
+from ganger.report.pacer import Pacer
 from ganger.store.catalog import stream_names
 from ganger.store.engine import Store
 from ganger.store.log_reader import LogReader
@@ -81,7 +82,9 @@ class PeriodKeeper:
         self._kept: dict[str, _Kept] = {}
 
     def run(self) -> None:
+        pacer = Pacer(self.stopping)
         while not self.stopping.wait(LOOK_EVERY_S):
+            pacer.rest()
             try:
                 self.update_what_is_due(time.monotonic())
             except GangerError as error:  # the writer reports a store that fails
@@ -128,13 +131,14 @@ class PeriodKeeper:
         # numpy would start a thread on each core for linear algebra, which ganger does not use.
         environment = os.environ | {"PYTHONPATH": os.pathsep.join(sys.path), "OPENBLAS_NUM_THREADS": "1"}
         try:
-            # In a session of its own, it does not get the Ctrl-C of a terminal.
+            # In a process group of its own, it does not get the Ctrl-C of a terminal. A session of its own
+            # would undo its lower priority, since Linux shares the cores equally among sessions.
             with subprocess.Popen(
                 command,
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
                 env=environment,
-                start_new_session=True,
+                process_group=0,
             ) as process:
                 return self._wait_for(process, request)
         except OSError as error:
