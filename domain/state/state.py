@@ -294,6 +294,8 @@ class State:
 
     def requests_served_by_devices(self, spec: SchedulingSpec) -> tuple[ContainerRequest, ...]:
         """The requests in `spec` for extended resources that a DeviceClass serves."""
+        if not self.devices.classes:
+            return ()
         return tuple(
             each
             for each in spec.extended

@@ -73,7 +73,7 @@ HELP_SECTIONS: Mapping[str, Mapping[str, str]] = {
 }
 COMMANDS = {name: text for commands in HELP_SECTIONS.values() for name, text in commands.items()}
 
-_LONG_RUNNING = ("mcp", "plan", "record", "run", "schedule", "serve", "ui")
+_LONG_RUNNING = ("mcp", "plan", "record", "run", "schedule", "serve", "simulate", "ui")
 """They import their code at the start. Later, work would wait for it, or an upgrade may have replaced it."""
 
 _GROUPS = ("config", "db", "log")

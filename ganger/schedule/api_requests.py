@@ -42,7 +42,8 @@ class WriteRequest(NamedTuple):
     """A request to the API server. `path` includes the query; a PATCH defaults to a strategic merge.
 
     Urgent requests are sent first. A lane is a named FIFO queue, and lanes are served round-robin.
-    `patience_s` shortens the read timeout.
+    `patience_s` shortens the read timeout. `wakes_loop` is for an answer that is of use without the others of
+    its lane.
     """
 
     method: Literal["GET", "POST", "PATCH", "DELETE"]
@@ -52,6 +53,7 @@ class WriteRequest(NamedTuple):
     urgent: bool = False
     lane: str = ""
     patience_s: float = math.inf
+    wakes_loop: bool = False
 
 
 class ServerAnswer(NamedTuple):
@@ -176,7 +178,7 @@ class RequestPool:
             except Exception as error:  # noqa: BLE001 — raised in the loop, by `result`
                 future.set_exception(error)
             has_failed = future.exception() is not None or not future.result().ok
-            if has_failed or request.lane not in self._unanswered_in_lane:
+            if has_failed or request.wakes_loop or request.lane not in self._unanswered_in_lane:
                 self._wake()
         connection.transport.close()
 

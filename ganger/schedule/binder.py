@@ -257,7 +257,9 @@ class _GangBarrier:
         pod = state.pods[member.requests.key]
         if pod.deletion is not None:
             return f"Pod {pod.key} is being deleted"
-        if not (member.is_ready and self._is_passed) and self._failure is None:
+        # A member that was ready is checked again after the answer to its dry run, but not past the barrier.
+        stays_ready = member.is_ready and (self._is_passed or member.requests.in_flight_purpose is not None)
+        if not stays_ready and self._failure is None:
             prepared = prepare(turn_context, pod)
             if isinstance(prepared, ClaimsFailed):
                 return prepared.reason

@@ -133,7 +133,7 @@ def _allocated_device_ids(allocation: Json) -> list[tuple[str, str]]:
 
 
 def _get_object(kind: Kind, key: str, uid: str | None = None) -> _Exchange:
-    answer = yield WriteRequest("GET", _object_path(kind, key), urgent=True, lane="claims")
+    answer = yield WriteRequest("GET", _object_path(kind, key), urgent=True, lane="claims", wakes_loop=True)
     if answer.code == HTTPStatus.NOT_FOUND:
         raise WriteFailed(f"{kind.name} {key} is gone, or the API server does not serve {kind.api_version}")
     if not answer.ok:
@@ -148,7 +148,7 @@ def _patch_object(kind: Kind, read: Json, metadata: Json, **parts: Json) -> _Exc
     key = kind.key_of(old.get("namespace"), old["name"])
     body = {"metadata": {**metadata, "uid": old["uid"], "resourceVersion": old["resourceVersion"]}, **parts}
     path = _object_path(kind, key) + ("/status" if "status" in parts else "")
-    answer = yield WriteRequest("PATCH", path, body, MERGE_PATCH, urgent=True, lane="claims")
+    answer = yield WriteRequest("PATCH", path, body, MERGE_PATCH, urgent=True, lane="claims", wakes_loop=True)
     if answer.ok:
         return answer.body
     # The reason goes into the log, and a complaint about an allocation can quote the driver's config.
