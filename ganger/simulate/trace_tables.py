@@ -4,11 +4,11 @@ import csv
 import re
 import unicodedata
 from collections import Counter, deque
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from fractions import Fraction
-from itertools import chain, islice
+from itertools import chain, islice, tee
 from math import ceil
 from pathlib import Path
 from typing import Final
@@ -39,7 +39,10 @@ _YEAR_FIRST: Final = re.compile(
     r"(?P<year>\d{4})(?P<mark>[-/.]) ?(?P<month>\d\d?)(?P=mark) ?(?P<day>\d\d?)\.?"
 )
 _DAY_FIRST: Final = re.compile(r"(?P<day>\d\d?)\. ?(?P<month>\d\d?)\. ?(?P<year>\d{4}|\d\d)(?!\d)\.?")
-"""Only with dots: `01/03/2026` is in January or in March, depending on the country."""
+_YEAR_LAST: Final = re.compile(
+    r"(?P<first>\d\d?)(?P<mark>[-/])(?P<second>\d\d?)(?P=mark)(?P<year>\d{4})(?!\d)"
+)
+"""Without dots, `01/03/2026` is in January or in March, depending on the country."""
 _HOUR: Final = re.compile(r"\A,?[ T]+(\d\d?)[:.](\d\d)(?:[:.](\d\d))?")
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 DAY_S: Final = 86_400
@@ -116,7 +119,7 @@ class TraceRow:
         if (date := _match_date(self.fields.get(column, ""))) is None:
             return self.parse_seconds(column, example)
         try:
-            at = datetime.fromisoformat(_in_iso_format(date))
+            at = datetime.fromisoformat(_in_iso_format(date, *self._month_and_day(column, date)))
         except ValueError:
             raise self.field_error(column, f"must be {example}") from None
         micros = (at.replace(tzinfo=at.tzinfo or UTC) - _EPOCH) // timedelta(microseconds=1)
@@ -124,18 +127,39 @@ class TraceRow:
             raise self.field_error(column, f"must be {example}, from 1970 to 2285")
         return Fraction(micros, SECOND) if micros % SECOND else micros // SECOND
 
+    def _month_and_day(self, column: str, date: re.Match[str]) -> tuple[str, str]:
+        """Return the month and the day. If a date does not show their order, the file's other dates must."""
+        if date.re is not _YEAR_LAST:
+            return date["month"], date["day"]
+        orders = _date_orders([date]) or self._table.date_orders
+        if len(orders) != 1 and int(date["first"]) != int(date["second"]):
+            others = "the file has dates in both orders" if orders else "no other date shows which"
+            raise self.field_error(
+                column,
+                f"could have the day or the month first, and {others}: write a date such as 2026-03-01",
+            )
+        if "day first" in orders:
+            return date["second"], date["first"]
+        return date["first"], date["second"]
+
 
 def _match_date(text: str) -> re.Match[str] | None:
-    return _YEAR_FIRST.match(text) or _DAY_FIRST.match(text)
+    return _YEAR_FIRST.match(text) or _DAY_FIRST.match(text) or _YEAR_LAST.match(text)
 
 
-def _in_iso_format(date: re.Match[str]) -> str:
+def _date_orders(dates: Iterable[re.Match[str]]) -> set[str]:
+    """Return the orders that matches of _YEAR_LAST prove by a number above 12."""
+    orders = {"first": "day first", "second": "month first"}
+    return {order for date in dates for place, order in orders.items() if int(date[place]) > 12}
+
+
+def _in_iso_format(date: re.Match[str], month: str, day: str) -> str:
     """Rewrite a field that begins with `date`: `1.3.2026 8:00` becomes `2026-03-01T08:00:00`."""
     time = _HOUR.sub(lambda at: f"T{at[1]:0>2}:{at[2]}:{at[3] or '00'}", date.string[date.end() :])
     year = date["year"]
     if len(year) == 2:
         year = f"19{year}" if year >= "70" else f"20{year}"
-    return f"{year}-{date['month']:0>2}-{date['day']:0>2}{time.replace(' UTC', 'Z')}"
+    return f"{year}-{month:0>2}-{day:0>2}{time.replace(' UTC', 'Z')}"
 
 
 def may_be_spreadsheet_date(number: Seconds) -> bool:
@@ -188,6 +212,11 @@ class TraceTable:
             ),
         )
         rest = self.first_lines[self.header_line - 1 :]
+        self.date_orders: set[str] = set()
+        in_a_cell = re.compile(rf'(?:^|{re.escape(self.separator)})"? ?{_YEAR_LAST.pattern}')
+        if any(map(in_a_cell.search, rest)):  # the last line may be the only one that shows the order
+            lines, ahead = tee(lines)
+            self.date_orders = _date_orders(chain.from_iterable(map(in_a_cell.finditer, chain(rest, ahead))))
         ruler = rest[1] if self.separator == _SPACES and rest[1:] and _RULER.fullmatch(rest[1]) else ""
         self._spans = [each.span() for each in re.finditer("-+", ruler)]
         self.written: list[str] = []

@@ -30,6 +30,7 @@ from ganger.simulate.trace_jobs import (
 )
 from ganger.simulate.trace_tables import (
     BadTrace,
+    Seconds,
     TraceRow,
     TraceTable,
     may_be_spreadsheet_date,
@@ -192,7 +193,6 @@ def _parse_jobs(
     )
     jobs: list[TraceJob] = []
     has_dates, all_s, fractions = False, 0.0, 0
-    fractional: TraceRow | None = None
     teams: dict[str, str] = {}
     for row in table.rows(_JOB_COLUMNS):
         # A job can be called "sum", too. But it has a time, and does not run as long as all others together.
@@ -206,7 +206,6 @@ def _parse_jobs(
         teams[row.fields.get("namespace") or NAMESPACE] = jobs[-1].namespace
         all_s += jobs[-1].duration_s or 0
         fractions += row.has_fraction("gpu")
-        fractional = fractional or (row if row.has_fraction("duration_s") else None)
         if len(jobs) == 1:
             has_dates = row.is_date("submit_s")
         elif row.is_date("submit_s") != has_dates:
@@ -224,29 +223,27 @@ def _parse_jobs(
         notes.append(
             f"{table.path}: {have} a fraction of a GPU, which is rounded up to a whole GPU for each Pod"
         )
-    if not has_dates and jobs and all(may_be_spreadsheet_date(job.submit_s) for job in jobs):
-        return _convert_spreadsheet_dates(table, jobs, notes, fractional)
+    if not has_dates and jobs:
+        notes += _check_for_day_numbers(table, [job.submit_s for job in jobs])
     return jobs, has_dates
 
 
-def _convert_spreadsheet_dates(
-    table: TraceTable, jobs: list[TraceJob], notes: list[str], fractional: TraceRow | None
-) -> tuple[list[TraceJob], bool]:
-    """Convert submit times from spreadsheet day numbers to seconds, unless they span over three years.
+def _check_for_day_numbers(table: TraceTable, times: list[Seconds]) -> list[str]:
+    """Return a note if whole submit times look like a spreadsheet's dates. They are seconds all the same.
 
-    Returns the jobs, and whether they were converted.
-    `fractional` is a row with a fractional duration. Raises BadTrace if durations look like days, too.
+    Raises BadTrace if such times have fractions, which is how a spreadsheet stores the time of day.
     """
-    first, last = min(job.submit_s for job in jobs), max(job.submit_s for job in jobs)
-    looks = f"{table.path}: submit_s looks like the day numbers of a spreadsheet"
-    if last - first > _MAX_SPAN_DAYS:
-        notes.append(f"{looks}, but is read as seconds; write dates as 2026-03-01 08:00:00")
-        return jobs, False
-    if fractional and all((job.duration_s or 0) < 60 for job in jobs):
-        raise fractional.field_error("duration_s", "looks like days, as submit_s does: multiply it by 86400")
+    first = min(times)
+    if not all(map(may_be_spreadsheet_date, times)) or max(times) - first > _MAX_SPAN_DAYS:
+        return []
     since = rfc3339(spreadsheet_date_to_seconds(first) * SECOND)[:10]
-    notes.append(f"{looks}, and is read as dates from {since}; if it has seconds, let them count from 0")
-    return [replace(job, submit_s=spreadsheet_date_to_seconds(job.submit_s)) for job in jobs], True
+    as_dates = f"write them as dates, such as {since} 08:00:00"
+    if any(time % 1 for time in times):
+        raise BadTrace(
+            f"{table.path}: submit_s could be seconds, or a spreadsheet's day numbers from {since}: "
+            f"let seconds count from 0, or {as_dates}"
+        )
+    return [f"{table.path}: submit_s is read as seconds; if these are a spreadsheet's days, {as_dates}"]
 
 
 def _parse_job(row: TraceRow, *, divided: bool, has_models: bool) -> TraceJob:

@@ -163,7 +163,7 @@ def test_an_exported_log_is_redacted_into_another_file(ganger: Ganger) -> None:
     [
         pytest.param("2019-12-30 22:00:00", "2019-12-30 22:01:00", "2019-12-30T22:01:00Z", id="past"),
         pytest.param("2126-12-30T22:00+01:00", "2126-12-30T22:01+01:00", "2126-12-30T21:01:00Z", id="future"),
-        pytest.param("46083.25", "46083.5", "2026-03-02T12:00:00Z", id="spreadsheet"),
+        pytest.param("13/03/2026 6:00", "13/03/2026 12:00", "2026-03-13T12:00:00Z", id="spreadsheet"),
         pytest.param("0", "60", "2026-01-01T00:01:00Z", id="seconds"),
     ],
 )
