@@ -7,6 +7,7 @@ from ganger.interpreting.findings.finding import Fix, Remedy
 from ganger.interpreting.workloads.reporters import kubelet
 from ganger.why.case.case import Case
 from ganger.why.checks.common.pod_faults import PodFault, untested_remedy
+from ganger.why.checks.startup.misplaced_pods import misplaced_pod_fault
 from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod, describe_container
 lazy from ganger.why.checks.scheduling.shared_disks import shared_disk_fault
 
@@ -75,11 +76,13 @@ class VolumeNotMountedCheck(StartupCheck):
             or kubelet.parse_missing_config(event.message)
         ):
             return None
+        code = self.codes[1] if event.reason == kubelet.ATTACH_FAILED else self.codes[0]
+        if fault := misplaced_pod_fault(case, stuck.pod, "PersistentVolumeClaim", code, event):
+            return fault
         name = kubelet.parse_volume_name(event.message)
         volume: Phrase = ("volume ", QuotedText(name)) if name else ("a volume",)
         why: Phrase
         remedy: str | Phrase = "check the volume, its server, and its driver on the node"
-        code = self.codes[0]
         if kubelet.is_wrong_host_path(event.message):
             why = ("the hostPath of ", *volume, " is missing on the node, or has the wrong type")
             remedy = (
@@ -90,15 +93,12 @@ class VolumeNotMountedCheck(StartupCheck):
         elif event.reason != kubelet.ATTACH_FAILED:
             why = ("the kubelet cannot mount ", *volume)
         elif kubelet.is_multi_attach_error(event.message):
-            code, why = (
-                self.codes[1],
-                (*volume, " is attached to another node, and only one node can attach it"),
-            )
+            why = (*volume, " is attached to another node, and only one node can attach it")
             remedy = "stop the Pod that uses the volume, or use a ReadWriteMany volume"
             if _is_held_by_own_pod(case, event.message):
                 remedy = "wait until the job's earlier Pod is gone, and check its node if it stays"
         else:
-            code, why = self.codes[1], ("the storage driver cannot attach ", *volume)
+            why = ("the storage driver cannot attach ", *volume)
         remedies = untested_remedy(Fix.FIX_VOLUME, remedy, kubectl_on_object("describe", stuck.ref))
         return PodFault(code, why, remedies=remedies, said=event, names_nodes=True)
 

@@ -10,6 +10,7 @@ from ganger.interpreting.workloads.reporters import kubelet
 from ganger.why.case.case import Case
 from ganger.why.checks.common.pod_faults import PodFault, untested_remedy
 from ganger.why.checks.startup.compute_domains import diagnose_domain_daemon, waits_for_compute_domain
+from ganger.why.checks.startup.misplaced_pods import misplaced_pod_fault
 from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod, describe_container
 
 _START_ERRORS: Final = {
@@ -46,7 +47,7 @@ class RuntimeFailureCheck(StartupCheck):
     """The container runtime cannot make the sandbox of a Pod, or start one of its containers.
 
     - `startup.sandboxFailed`: The Pod's sandbox cannot be created, because of the network, the pause image, a
-      RuntimeClass or claimed devices.
+      RuntimeClass or claimed devices. If these devices are on another node, the answer names it.
     - `startup.runtimeFailed`: The container runtime cannot create or start a container, or give it its
       devices. Or a hook fails.
     """
@@ -71,6 +72,10 @@ class RuntimeFailureCheck(StartupCheck):
         event = stuck.mount_or_sandbox_warning(case)
         if event is None or event.reason not in kubelet.SANDBOX_FAILURES:
             return None
+        if event.reason == kubelet.DEVICES_FAILED and (
+            fault := misplaced_pod_fault(case, stuck.pod, "ResourceClaim", self.codes[0], event)
+        ):
+            return fault
         if event.reason == kubelet.DEVICES_FAILED and waits_for_compute_domain(event):
             daemon_state, step = diagnose_domain_daemon(case, stuck.pod)
             why = "its ComputeDomain is not ready"
