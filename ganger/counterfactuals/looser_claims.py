@@ -78,6 +78,26 @@ def search_looser_claims(context: SearchContext, prover: Prover) -> Iterator[Rem
                 return
 
 
+def search_other_first_alternative(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
+    """Yield a remedy that moves an alternative of `firstAvailable` to the front, so that all members fit."""
+    if len(context.waiting_pods) < 2:  # for one Pod, the allocator tries every alternative itself
+        return
+    for claims in _waiting_claims_by_spec(context):
+        later = (each.name for alternatives in claims.spec.requests for each in alternatives[1:])
+        for name in islice(later, _MAX_RULES):
+            how = f"with the alternative {name} first in firstAvailable"
+            proved = prover.prove(claims.recreate_remedy(Fix.REORDER, how, partial(_move_to_front, name)))
+            if proved is not None and not prover.job_starts_after(claims.users):
+                yield proved
+                return
+
+
+def _move_to_front(name: str, claim: Manifest) -> None:
+    parent, _, alternative = name.partition("/")
+    request = _requests_by_name(_devices_spec(claim)["requests"])[parent]
+    request["firstAvailable"] = sorted(request["firstAvailable"], key=lambda one: one["name"] != alternative)
+
+
 def _waiting_claims_by_spec(context: SearchContext) -> Iterator[_EqualClaims]:
     """Yield the waiting Pods' unallocated ResourceClaims and claim templates, grouped by equal spec."""
     devices = context.state.devices

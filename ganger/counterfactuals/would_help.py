@@ -25,6 +25,7 @@ from ganger.counterfactuals.homogeneity import search_mismatch_fixes
 from ganger.counterfactuals.looser_claims import (
     search_fewer_devices,
     search_looser_claims,
+    search_other_first_alternative,
     search_taint_rule_deletions,
 )
 from ganger.counterfactuals.looser_rules import search_constraint_to_drop, search_selector_fix
@@ -70,6 +71,7 @@ _COSTLY_SEARCHES: tuple[Finder, ...] = (
 
 _RECREATING: tuple[Finder, ...] = (
     search_member_reordering,
+    search_other_first_alternative,
     search_lower_requests,
     search_fewer_devices,
     search_looser_claims,

@@ -35,6 +35,7 @@ from ganger.domain.queue.queue import Entity
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import claims_that_can_be_evaluated
 from ganger.explaining.analysis import ClaimObstacle, RootCause
+from ganger.explaining.misfits.alternatives import explain_greedy_alternative
 from ganger.explaining.misfits.missing_drivers import nodes_without_driver
 from ganger.interpreting.describing.figures.causes import CauseKind
 from ganger.interpreting.describing.tried_pods import TriedPod, first_unfit_pod
@@ -65,7 +66,8 @@ def device_obstacles(state: State, shape: ShapeFinding, now: int) -> list[ClaimO
     cycle = turn.usage.claims.plugin_cycle_state(DynamicResources.name)
     if not isinstance(cycle, DeviceCycle):
         return []
-    return list(dict.fromkeys(_DeviceRefusal(state, turn, cycle).obstacles()))
+    obstacles = list(dict.fromkeys(_DeviceRefusal(state, turn, cycle).obstacles()))
+    return obstacles and [*explain_greedy_alternative(state, entity, now, cycle), *obstacles]
 
 
 def are_devices_too_few(state: State, entity: Entity, now: int) -> bool:
