@@ -10,10 +10,11 @@ from ganger.domain.kube.phrase import Phrase, QuotedText, Ref, join_first_few
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import by_count
 from ganger.domain.objects import Pod
+from ganger.domain.state.stored_manifests import creation_time_or
 from ganger.history.history import newest_event_of
 from ganger.interpreting.describing.stop_words import describe_stop_as_cause, time_run_suffix
 from ganger.interpreting.findings.codes import Code
-from ganger.interpreting.findings.commands import Command, kubectl_on_object
+from ganger.interpreting.findings.commands import Command, kubectl, kubectl_on_object
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Quoted, Remedy, Stage, Topic
 from ganger.interpreting.findings.stops import (
     FAILURES,
@@ -52,6 +53,8 @@ _IGNORE_DISRUPTIONS: Final = (
 )
 _FAILS_AFTER_STOP_US: Final = 600 * SECOND
 """A controller may count a Pod only after its grace period, and a driver gives up even later."""
+_NOTICES_SILENCE_US: Final = 60 * SECOND
+"""The node controller waits 50 s for a silent node, so the job's other Pods can notice the loss first."""
 _CURED_IN_TEMPLATE: Final = (StopCause.EVICTED_BY_KUBELET, StopCause.SCALED_DOWN)
 _BACKOFF_LIMIT_EXCEEDED: Final = "BackoffLimitExceeded"
 _CAUSES_BY_REASON: Final = {
@@ -76,6 +79,7 @@ class JobEndedCheck(Check):
 
     - `controller.failed`: The job has failed. The answer begins with what kept its Pods from running, even if
       they were deleted. If an eviction made it fail, the answer names the preemptor or the autoscaler.
+      If a deleted Pod's node was not ready just before the failure, that is the likely cause.
     - `controller.childFailed`: A part of the job has failed, such as the last Job of a CronJob.
     - `controller.restarts`: A JobSet is restarting, and waits for its old Pods to end.
     - `controller.deadlineExceeded`: The job has exceeded `activeDeadlineSeconds`, which includes waiting
@@ -189,6 +193,7 @@ def _failed_finding(case: Case, part: JobPart, quote: Quoted) -> Finding:
         finding = _with_warning_of_deleted_pod(case, finding, quote)
     else:
         finding = _with_fatal_stop(case, part, finding, stop)
+    finding = _with_silent_node(case, finding, quote, stop)
     finding = with_volcano_policy(case, part, finding, stop)
     if is_top:
         return finding
@@ -284,6 +289,40 @@ def _with_warning_of_deleted_pod(case: Case, finding: Finding, quote: Quoted) ->
     quotes_warning = quote.reason == _BACKOFF_LIMIT_EXCEEDED or not quote.message
     clause = (pod, " was deleted, and its last warning was ", QuotedText(warning.reason))
     return replace(finding, clauses=(*finding.clauses, clause), said=warning if quotes_warning else quote)
+
+
+def _with_silent_node(case: Case, finding: Finding, quote: Quoted, stop: Stop | None) -> Finding:
+    """Name an ended Pod whose node was not ready just before the job failed.
+
+    The node may have come back, so that is no stop. It leads the answer only if nothing else explains it.
+    """
+    is_stopped_from_outside = stop is not None and stop.cause not in FAILURES
+    if case.job.pending or is_stopped_from_outside or case.read_stops().is_complete:
+        return finding
+    first = min(_node_warnings_before(case, quote), default=None)
+    if first is None:
+        return finding
+    at, pod = first
+    clause = ("the node of ", pod, f" was reported as not ready at {rfc3339(at)}")
+    finding = replace(finding, clauses=(clause, *finding.clauses))
+    if stop is not None or _failed_pods(case) or _last_warning_of_deleted_pod(case):
+        return finding
+    events = kubectl("get", "events", "-A", "--field-selector", "involvedObject.kind=Node")
+    check = Remedy(kind=Fix.CHECK_JOB, phrase=("check whether that node shut down",), commands=(events,))
+    cure = cure_for(case, Stop(at=at, cause=StopCause.NODE_LOST))
+    again = Remedy(kind=Fix.RESUBMIT, phrase=(*cure.phrase, ", and then ", *_run_again(case)))
+    return replace(finding, summary=("it probably lost the node of ", pod), remedies=(check, again))
+
+
+def _node_warnings_before(case: Case, failure: Quoted) -> Iterator[tuple[int, Ref]]:
+    """Yield the time and the Pod of each Event NodeNotReady that can explain the job's failure."""
+    survivors = {pod.uid for pod in case.job.pods if pod.phase != "Failed"}
+    created = creation_time_or(metadata_of(case.job.parts[0]), 0)
+    earliest, latest = max(created, failure.since - _FAILS_AFTER_STOP_US), failure.since + _NOTICES_SILENCE_US
+    for pod, uid in _pods_with_events(case):
+        for said in () if uid in survivors else case.kube_events_about(uid):
+            if said.reason == "NodeNotReady" and earliest <= said.last <= latest:
+                yield said.last, pod
 
 
 def stop_that_failed_job(case: Case) -> Stop | None:
