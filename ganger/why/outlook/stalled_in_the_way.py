@@ -7,7 +7,7 @@ from typing import Final
 from msgspec import structs
 
 from ganger.counterfactuals.trials import minimal_subset
-from ganger.domain.kube.phrase import MAX_SHOWN, Ref
+from ganger.domain.kube.phrase import MAX_SHOWN, Phrase, Ref, join_first_few
 from ganger.interpreting.findings.finding import Finding, Outlook, Remedy
 from ganger.why.case.case import Case
 from ganger.why.checks.awaited.quota_users import MAX_EXAMINED_JOBS, should_examine_other_jobs
@@ -20,7 +20,13 @@ from ganger.why.checks.awaited.stalled_jobs import (
     job_exists,
 )
 from ganger.why.checks.runner import findings_of
-from ganger.why.outlook.prospect import ends_of_other_jobs, findings_left_for_job_alone, prospect_of
+from ganger.why.outlook.prospect import (
+    EndsOfOtherJobs,
+    ends_of_other_jobs,
+    findings_left_for_job_alone,
+    prospect_of,
+    prospect_on,
+)
 
 _MAX_JOBS_DESCRIBED: Final = 2
 _MOST_TESTED: Final = 20
@@ -101,7 +107,33 @@ def _fewest_stalled_jobs(case: Case, findings: Sequence[Finding], *, can_wait: b
     # A job that is only behind another job passes each trial, since a trial judges it as if it were alone.
     if len(needed) == 1 and is_enough(()):
         return []
-    return [stalled[job] for job in needed]
+    circle = _jobs_that_block_each_other(case, ends, list(stalled)) if needed and not can_wait else []
+    return [_as_member_of_circle(stalled[job], circle) if job in circle else stalled[job] for job in needed]
+
+
+def _jobs_that_block_each_other(case: Case, ends: EndsOfOtherJobs, stalled: Sequence[Ref]) -> list[Ref]:
+    """Return this job, and those `stalled` jobs that have no cause but this job and each other."""
+    if case.ref not in ends.doubtful_jobs:  # it uses neither nodes nor quota
+        return []
+    later = ends.last_copy_with(case.ref)
+
+    def starts_without(job: Ref, jobs: Sequence[Ref]) -> bool:
+        edits = edits_simulating_job_end(case, (each for each in jobs if each != job))
+        after = later.case_of(case.for_other_job(job)).after_edits(edits)
+        return after is not None and prospect_on(after, ()).outlook is Outlook.WAITING
+
+    others = [job for job in stalled if ends.cause_of_stuck_job(job)][:_MOST_TESTED]
+    # A job with a cause of its own drops out, and then so does each job that it blocks.
+    while (kept := [job for job in others if starts_without(job, [case.ref, *others])]) != others:
+        others = kept
+    return [case.ref, *others]
+
+
+def _as_member_of_circle(stalled: StalledJob, circle: Sequence[Ref]) -> StalledJob:
+    """Drop the advice to ask about the job, since the answer would lead back here."""
+    peers: list[Phrase] = [("this job",), *((job,) for job in circle[1:] if job != stalled.job)]
+    clause = (stalled.job, " cannot start either, but could without ", *join_first_few(peers))
+    return stalled._replace(clause=clause, inquiry=None)
 
 
 def _stalled_job_remedies(stalled: Sequence[StalledJob]) -> Iterator[Remedy]:

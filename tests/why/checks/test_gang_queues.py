@@ -170,6 +170,35 @@ def test_invalid_queue_gives_unreadable_finding_with_status_unknown(objects):
     assert ("queue.unreadable", "unknown") in codes(answer(objects, TRAIN))
 
 
+def rivals_for_shares(**gpus):
+    """Return an empty node with 8 GPUs, and a gang in a Queue of its own for each name."""
+    objects = [NODE]
+    for name, count in gpus.items():
+        group, pod = volcano_gang(name, name, count, "Inqueue")
+        pod["spec"]["restartPolicy"] = "Never"
+        objects += [volcano_queue(name), group, pod]
+    return objects
+
+
+@pytest.mark.parametrize(
+    "gpus", [{"a": 5, "b": 5}, {"a": 8, "b": 6}, {"a": 3, "b": 3, "c": 3}, dict.fromkeys("abc", 6)]
+)
+def test_jobs_that_lower_each_others_share_are_not_sent_to_each_other(gpus):
+    for name in gpus:
+        told = answer(rivals_for_shares(**gpus), f"PodGroup/default/{name}", forks=50)
+        assert "cannot start either" in told.findings[0].text
+        assert "repairOtherJob" not in {each.kind for each in told.would_help}
+        assert "spec.weight" in told.would_help[0].change
+
+
+def test_a_job_that_lowers_the_share_and_has_a_cause_of_its_own_is_worth_asking_about():
+    told = answer(rivals_for_shares(a=5, b=9), "PodGroup/default/a", forks=50)
+    assert (told.would_help[0].kind, told.would_help[0].subjects) == (
+        "repairOtherJob",
+        ("PodGroup/default/b",),
+    )
+
+
 def test_unused_share_of_a_queue_goes_to_other_queues_by_weight():
     queues = {name: GangQueue(name, weight=weight) for name, weight in (("a", 1), ("b", 2), ("c", 3))}
     gangs = {name: QueuedGang(name, name, name, pending={GPU: 1 if name == "c" else 99}) for name in queues}
