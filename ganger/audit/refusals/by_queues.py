@@ -145,6 +145,6 @@ def _to_report(stored: StoredEvent, verdict: ev.VerdictObserved, reasons: tuple[
         reasons=reasons,
         message=verdict.message,
         detail=general_words(verdict.message) if refusals.OTHER_REASON in reasons else None,
-        outcome="waitingOnPreemption" if refusals.awaits_preemption(verdict) else REFUSED,
+        outcome="waitingOnPreemption" if refusals.awaits_preemption(verdict.message) else REFUSED,
         is_vague=reasons in refusals.VAGUE_QUEUE_REASONS,
     )

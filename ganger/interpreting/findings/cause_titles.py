@@ -58,6 +58,7 @@ TITLES: Final = {
     "queue.notReleased": "Admitted, but Pods are still gated",
     "queue.objectMissing": "Queue, flavor or class does not exist",
     "queue.overLimit": "Queue would exceed its limit",
+    "queue.preemptionLoop": "Preempted jobs keep coming back",
     "queue.preempts": "Waiting for preemption to free quota",
     "queue.quotaExceeded": "Not enough quota in the queue",
     "queue.resourceNotCovered": "Queue does not cover a resource",

@@ -139,6 +139,7 @@ class Code:
     QUEUE_NOT_JUDGED: Final = "queue.notJudged"
     QUEUE_NOT_RELEASED: Final = _declare("queue.notReleased", Trait.AWAITS_PROGRAM)
     QUEUE_OVER_LIMIT: Final = _declare("queue.overLimit", Trait.LACKS_ROOM_BEFORE_NODES, Trait.OF_GANG_QUEUE)
+    QUEUE_PREEMPTION_LOOP: Final = "queue.preemptionLoop"
     QUEUE_PREEMPTS: Final = "queue.preempts"
     QUEUE_QUOTA_EXCEEDED: Final = _declare("queue.quotaExceeded", Trait.LACKS_ROOM_BEFORE_NODES)
     QUEUE_SENT_ELSEWHERE: Final = _declare("queue.sentElsewhere", Trait.HIDES_START, Trait.RUNS_ELSEWHERE)

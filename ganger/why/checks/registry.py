@@ -42,6 +42,7 @@ _CHECKS: Final[dict[Stage, tuple[str, ...]]] = {
         "kueue.turn.BehindOtherWorkloadCheck",
         "kueue.limits.UncoveredResourceCheck",
         "kueue.limits.KueueQuotaCheck",
+        "kueue.preemption_loop.PreemptionLoopCheck",
         "kueue.turn.HasQuotaNotAdmittedCheck",
         "volcano.VolcanoQueueCheck",
         "kai.KaiQueueCheck",

@@ -47,6 +47,7 @@ STEPS: Final[Mapping[str, str]] = {
     Code.QUEUE_NO_FLAVOR: "give the Pods a selector and tolerations that suit a flavor, or use another queue",
     Code.QUEUE_NO_RECLAIM: "add nodes, or ask for a larger quota for its Queue",
     Code.QUEUE_OVER_LIMIT: "ask for a higher limit, or make the job smaller",
+    Code.QUEUE_PREEMPTION_LOOP: _READ_LOG,
     Code.QUEUE_PREEMPTS: _VICTIMS,
     Code.QUEUE_QUOTA_EXCEEDED: "ask for more quota, make the job smaller, or use another queue",
     Code.QUEUE_TOPOLOGY: "add nodes to one topology domain, or require a wider domain",

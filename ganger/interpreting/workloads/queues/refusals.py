@@ -71,8 +71,8 @@ def is_deactivation(verdict: VerdictObserved) -> bool:
     return verdict.reason.startswith(DEACTIVATED) or verdict.message.startswith("The workload is deact")
 
 
-def awaits_preemption(verdict: VerdictObserved) -> bool:
-    return "Pending the preemption of" in verdict.message
+def awaits_preemption(message: str) -> bool:
+    return "Pending the preemption of" in message
 
 
 def queue_refusal_reasons(verdict: VerdictObserved) -> tuple[str, ...]:

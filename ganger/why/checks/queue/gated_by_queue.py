@@ -28,6 +28,7 @@ from ganger.why.checks.queue.gang_queue_verdicts import (
     is_blocked_by_gang_queue,
     passes_gang_queue_after_change,
 )
+lazy from ganger.why.checks.queue.kueue.preemption_loop import returning_victims
 
 
 class QueueMessageCheck(Check):
@@ -56,7 +57,8 @@ class QueueMessageCheck(Check):
             or passes_gang_queue_after_change(case)
         ):
             return
-        if (queued := queued_workload(case)) is not None and queued.is_explained_by_model:
+        queued = queued_workload(case)
+        if queued is not None and (queued.is_explained_by_model or returning_victims(queued)):
             return
         if (
             unit.reported.reports_volcano_queue_quota

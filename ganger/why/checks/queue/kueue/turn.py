@@ -15,6 +15,7 @@ from ganger.why.case.kueue.retries import was_rejected_by_check
 from ganger.why.checks.awaited.stalled_jobs import deletion_of_all, describe_dead_workload
 from ganger.why.checks.check import Check
 from ganger.why.checks.queue.kueue.finding import kueue_finding
+from ganger.why.checks.queue.kueue.preemption_loop import returning_victims
 from ganger.why.checks.queue.kueue.remedies import queue_policy_remedy, switch_queue_remedies
 
 _MAX_NAMED_BLOCKERS = 3
@@ -124,6 +125,8 @@ class HasQuotaNotAdmittedCheck(Check):
             return
         if queued.is_refused_for_limit_range:
             return  # the check of LimitRanges names the bound
+        if returning_victims(queued):
+            return  # PreemptionLoopCheck says why its preemption leads nowhere
         if queued.has_reservation:
             pending = {name: state for name, state in queued.workload.checks.items() if state != "Ready"}
             if pending and queued.condition("Admitted").get("status") != "True":
