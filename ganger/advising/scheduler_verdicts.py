@@ -77,9 +77,14 @@ def refusal_messages(cluster: ClusterView, state: State, record: Pod | Group) ->
     A Pod without messages of its own gets those of its group. A group also gets those of its members.
     """
     own = record.subject if isinstance(record, Pod) else None
-    refusals = [each.words for each in _current_refusals(cluster, state, record)]
+    refusals = refusals_of_whole_gang(cluster, state, record)
     about = [words for words in refusals if words.subject == own] or refusals
     return [words.message for words in about]
+
+
+def refusals_of_whole_gang(cluster: ClusterView, state: State, record: Pod | Group) -> list[VerdictObserved]:
+    """Return the current refusals of a Pod or group, and of the rest of its gang, newest first."""
+    return [each.words for each in _current_refusals(cluster, state, record)]
 
 
 def last_admission_verdict(cluster: ClusterView, state: State, group: Group) -> VerdictObserved | None:

@@ -161,7 +161,7 @@ POINTER = 'parent pod group "g" is unschedulable'
 NO_ROOM = "0/1 nodes are available: 1 Too many pods."
 
 
-def why_with_messages(ganger, of_group, of_pods, *flags, target="podgroup/g"):
+def why_with_messages(ganger, of_group, of_pods, *flags, target="podgroup/g", slots=1):
     def refused(condition, message):
         fields = {"type": condition, "status": "False", "reason": "Unschedulable", "message": message}
         return {"status": {"conditions": [fields] if message else []}}
@@ -172,6 +172,7 @@ def why_with_messages(ganger, of_group, of_pods, *flags, target="podgroup/g"):
         for number, message in enumerate(of_pods)
     ]
     objects = cluster_of(38, group | refused("PodGroupInitiallyScheduled", of_group), *pods)
+    objects[0]["status"]["allocatable"]["pods"] = str(slots)
     return " ".join(ganger("why", target, "-f", saved("dump.json", objects), *flags).out.split())
 
 
@@ -187,6 +188,34 @@ def test_a_pointer_to_the_group_is_no_warning_beside_a_message_with_details(gang
     assert of_group in shown
     is_second_message = bool(of_group) and level == "1"  # the short answer has the count in its place
     assert ("1 Pod slot" if is_second_message else "1 Too many pods") in shown or NO_ROOM not in of_pods
+
+
+COUNT = "pod group is unschedulable, minCount (2) cannot be satisfied: 1 scheduled, 0 remaining"
+WITHOUT_CAUSE = [
+    COUNT,
+    THRESHOLD,
+    f"{COUNT}, pod group preemption: No preemption victims found for incoming preemptor",
+    (
+        'parent composite pod group "top" is unschedulable: '
+        "minGroupCount (2) cannot be satisfied: 1 scheduled, 0 remaining"
+    ),
+]
+
+
+@pytest.mark.parametrize("target", ["podgroup/g", "pod/g-0"])
+@pytest.mark.parametrize("of_group", WITHOUT_CAUSE)
+def test_the_member_with_the_cause_is_quoted_if_ganger_knows_none(ganger, of_group, target):
+    cause = "0/1 nodes are available: 1 node(s) had no license."
+    shown = why_with_messages(ganger, of_group, [of_group, cause], target=target, slots=2)
+    assert cause in shown.partition("Said by")[2].partition("Warnings")[0]
+    assert "Pod g-1" in shown
+
+
+@pytest.mark.parametrize("message", WITHOUT_CAUSE)
+def test_no_remedy_points_to_a_message_that_only_counts_members(ganger, message):
+    shown = why_with_messages(ganger, message, [message] * 2, slots=2)
+    assert message.partition(", pod group preemption")[0] in shown
+    assert "the message names" not in shown
 
 
 def test_a_pointer_to_the_group_is_quoted_if_the_scheduler_has_said_nothing_else(ganger):

@@ -9,6 +9,12 @@ lazy from ganger.interpreting.workloads.gang_systems.registry import is_vague_me
 lazy from ganger.interpreting.workloads.reporters.cluster_autoscaler import has_reason
 
 _WORD: Final = re.compile(r"\w(?:[\w.-]*\w)?")
+_GANG_RESULT: Final = re.compile(
+    r"""(?:minCount|minGroupCount|scheduling policy's minimum threshold) \(\d+\) cannot be satisfied: """
+    r"""\d+ scheduled, \d+ \w+"""
+    r"""|(?:parent|ancestor) (?:composite )?pod group "[^"]*"|pod group preemption: .*"""
+)
+"""kube-scheduler's words for a gang that has failed. They count its members, or point to another group."""
 _WORDS_WITHOUT_CAUSE: Final = frozenset(
     """
     a an are be been can cannot could for has have is it not of the this to was will yet
@@ -28,7 +34,7 @@ def names_cause(case: Case, said: Quoted | None) -> bool:
     if said is None or is_vague_message(said.message) or not has_reason(said.message):
         return False
     job = case.job
-    words = set(_WORD.findall(said.message.lower())) - _WORDS_WITHOUT_CAUSE
+    words = set(_WORD.findall(_GANG_RESULT.sub("", said.message).lower())) - _WORDS_WITHOUT_CAUSE
     words -= {case.ref.kind.lower(), case.ref.namespace, case.ref.name}
     words -= {pod.name for pod in job.pods}
     words -= {group.name for group in job.groups}

@@ -10,9 +10,12 @@ from ganger.advising.scheduler_verdicts import (
     gang_system_adapter,
     is_admitted,
     refusal_messages,
+    refusals_of_whole_gang,
 )
 from ganger.advising.unmodelled_reasons import extender_managed_resources, unmodelled_reasons_for_pods
+from ganger.domain.events import VerdictObserved
 from ganger.domain.kube.messages import AVOIDED_NODES_MESSAGE, HELD_ROOM_MESSAGE, NEEDED_MEMBER
+from ganger.domain.kube.phrase import Ref
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.objects import Pod
 from ganger.domain.state.gating import BELOW_MINIMUM, BELOW_TASK_MINIMUM
@@ -128,14 +131,13 @@ class SchedulerReports:
     def refusal_quote(self) -> Quoted | None:
         if self.refusal is None or not self.message:
             return None
-        words = self.refusal.words
-        return Quoted(
-            by=words.scheduler,
-            reason=words.reason,
-            message=words.message,
-            since=words.since,
-            last=self.refusal.at,
-        )
+        return _quote(self.refusal.words, last=self.refusal.at)
+
+    @property
+    def quotes_of_gang(self) -> list[tuple[Ref, Quoted]]:
+        """Return the scheduler's current message about each group and member of the gang, newest first."""
+        refusals = refusals_of_whole_gang(self.cluster, self.state, self.unit.record)
+        return [(Ref.parse(each.subject), _quote(each, last=each.last or each.since)) for each in refusals]
 
     @cached_property
     def gang_system(self) -> GangSystemAdapter | None:
@@ -230,6 +232,12 @@ class SchedulerReports:
             if gate is not None and not any(unread_device_kinds(self.state, pod)):
                 return Gate(plugin=gate.plugin, text=gate.text)
         return None
+
+
+def _quote(words: VerdictObserved, *, last: int) -> Quoted:
+    return Quoted(
+        by=words.scheduler, reason=words.reason, message=words.message, since=words.since, last=last
+    )
 
 
 @once_per_state

@@ -162,10 +162,18 @@ def _main_unknown_finding(findings: Sequence[Finding]) -> Finding | None:
 
 
 def _quoted_refusal_finding(case: Case, doubt: Finding) -> Finding | None:
-    """Return a finding that quotes the scheduler, unless its message is vague or out of date."""
+    """Return a finding that quotes the scheduler, unless its messages are vague or out of date."""
     unit, quote = case.unit, doubt.said
-    if unit is None or quote is None or quote != unit.reported.refusal_quote or not names_cause(case, quote):
+    if unit is None or quote is None or quote != unit.reported.refusal_quote:
         return None
+    origin: list[Phrase] = []
+    if not names_cause(case, quote):
+        # Only the member that has failed gets the reason. Its group and its peers get a count.
+        telling = (each for each in unit.reported.quotes_of_gang if names_cause(case, each[1]))
+        if (found := next(telling, None)) is None:
+            return None
+        member, quote = found
+        origin = [("the scheduler gives the reason in its message about ", member)]
     if unit.scheduling_state is SchedulingState.FITS and unit.dry_run.refuses_at_refusal_time:
         return None
     reasons = sanitized_reasons(quote.message, unit.pods)
@@ -175,7 +183,7 @@ def _quoted_refusal_finding(case: Case, doubt: Finding) -> Finding | None:
         else ("it was rejected",)
     )
     summary, *clauses = _describe_rejection((*rejected, f" by {quote.by}"), reasons)
-    finding = _reported_cause_finding(doubt.stage, summary, clauses, _next_step_text(reasons))
+    finding = _reported_cause_finding(doubt.stage, summary, (*clauses, *origin), _next_step_text(reasons))
     finding = replace(finding, said=quote)
     opinion = unit.dry_run.opinion
     has_read_all = {UNREAD_NODES, UNREAD_PODS, VOLUMES, RESOURCE_CLAIMS}.isdisjoint(doubt.not_judged)
