@@ -290,6 +290,31 @@ def test_a_warning_replaces_the_guess_that_pods_are_not_ready_only_if_they_are(i
     assert codes(answer(objects, subject))[0][0] == code
 
 
+@pytest.mark.parametrize("selects_cluster", [False, True])
+@pytest.mark.parametrize("state", ["ready", "ready after a failed probe", "not ready", "pending"])
+def test_a_ray_job_waits_for_ready_pods_only_if_some_are_not(state, selects_cluster):
+    subject, (job, cluster, head, worker), others = sample("RayJob.ray.io", runs=True)
+    job["status"] = {"jobDeploymentStatus": "Initializing", "rayClusterName": cluster["metadata"]["name"]}
+    if selects_cluster:
+        job["spec"] = {"clusterSelector": {"ray.io/cluster": cluster["metadata"]["name"]}}
+        del cluster["metadata"]["ownerReferences"]
+    worker = running(worker, ready=state != "not ready")
+    if state == "pending":
+        worker["status"] = {"phase": "Pending"}
+        del worker["spec"]["nodeName"]
+    if state == "ready after a failed probe":
+        others.append(warning(worker, "Readiness probe failed: refused", at(1), reason="Unhealthy"))
+
+    told = answer([*others, job, cluster, head, worker, clock(90)], subject)
+
+    text = " ".join(each.text for each in told.findings)
+    assert ("although the Pods of its RayCluster are ready" in text) is state.startswith("ready")
+    if state.startswith("ready"):
+        assert codes(told)[0] == ("controller.waits", "waits")
+        assert "not ready" not in text
+        assert "kuberay-operator" in told.would_help[0].change
+
+
 @pytest.mark.parametrize("kind", ["Job.batch", "RayCluster.ray.io", "StatefulSet.apps"])
 def test_redaction_covers_the_messages_of_conditions(kind):
     subject, own, others = sample(kind, runs=True)

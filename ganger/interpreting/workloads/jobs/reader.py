@@ -166,7 +166,8 @@ class OperatorStatus(NamedTuple):
     """The progress that an operator reports in a job's status.
 
     `meaning` explains the report, and `said` quotes it. `awaited` is another job that this job waits for.
-    `is_fault` marks a problem that waiting does not solve.
+    `is_fault` marks a problem that waiting does not solve. If `meaning` says that the job waits for ready
+    Pods, `once_ready` takes its place when they are ready.
     """
 
     progress: OperatorProgress
@@ -174,6 +175,7 @@ class OperatorStatus(NamedTuple):
     said: Quoted | None = None
     awaited: Ref | None = None
     is_fault: bool = False
+    once_ready: str = ""
 
 
 class RollingUpdateLimits(NamedTuple):

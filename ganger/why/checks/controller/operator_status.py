@@ -47,7 +47,7 @@ class OperatorStatusCheck(Check):
     """Reports what a job's status adds to its Pods' state, such as that it waits or is not ready.
 
     - `controller.waits`: The job's status says that it waits, for example for a lock, a RayCluster or a
-      retry.
+      retry. Or a RayJob is still Initializing, although the Pods of its RayCluster are ready.
     - `controller.notReady`: The Pods run, but the job begins only when they are ready.
     - `controller.note`: The job has started, but it is not ready, an optional Pod waits, or an object such as
       a Service is missing.
@@ -64,7 +64,10 @@ class OperatorStatusCheck(Check):
         if facts is None or facts.operator_status is None or facts.has_ended or facts.suspended:
             return
         status = facts.operator_status
-        if status.progress is OperatorProgress.WAITS:
+        if status.once_ready and _are_pods_ready(case.for_other_job(status.awaited or case.ref)):
+            waits = OperatorStatus(OperatorProgress.WAITS, status.once_ready)
+            yield _refusal_instead_of_unreadiness(case) or _controller_waits_finding(case, waits)
+        elif status.progress is OperatorProgress.WAITS:
             yield _controller_waits_finding(case, status)
         elif status.progress is OperatorProgress.WAITS_FOR_READY:
             if case.cached(enough_pods_run) or _are_first_pods_running(case, facts.order):
@@ -82,10 +85,23 @@ class OperatorStatusCheck(Check):
 
 def _are_first_pods_running(case: Case, order: CreationOrder | None) -> bool:
     """Return True if all existing Pods run, and the missing ones are created only once they are ready."""
-    pods = list(filter(is_active, case.job.pods))
-    if order is None or not pods or any(role.name not in order.later for role in case.job.missing):
+    pods, later = list(filter(is_active, case.job.pods)), order.later if order else ()
+    if not pods or any(role.name not in later for role in case.job.missing):
         return False
     return all(is_pod_running(case, pod) for pod in pods)
+
+
+def _are_pods_ready(case: Case) -> bool:
+    """Return True if the job has all the Pods that it can have so far, and they run and seem ready."""
+    facts = parsed_top_level_job(case)
+    return _are_first_pods_running(case, facts.order if facts else None) and not _has_sign_of_unreadiness(
+        case
+    )
+
+
+def _has_sign_of_unreadiness(case: Case) -> bool:
+    probe = last_readiness_failure(case)
+    return bool(pods_reported_unready(case) or (probe and is_recent_warning(case, probe[1])))
 
 
 def _controller_waits_finding(case: Case, status: OperatorStatus) -> Finding:
@@ -117,10 +133,7 @@ def _controller_waits_finding(case: Case, status: OperatorStatus) -> Finding:
 
 def _refusal_instead_of_unreadiness(case: Case) -> Finding | None:
     """Return the controller's own complaint, if no Pod supports the guess that it waits for readiness."""
-    probe = last_readiness_failure(case)
-    if pods_reported_unready(case) or (probe and is_recent_warning(case, probe[1])):
-        return None
-    if (complaint := current_complaint_of_controller(case)) is None:
+    if _has_sign_of_unreadiness(case) or (complaint := current_complaint_of_controller(case)) is None:
         return None
     cause, said = complaint
     return Finding(

@@ -188,10 +188,12 @@ def _ray_job_status(manifest: Mapping[str, Any]) -> OperatorStatus | None:
     if phase != "Initializing":
         return None
     meaning = "it is Initializing, and is submitted only when all Pods of its RayCluster are ready"
+    once_ready = "it is still Initializing, although the Pods of its RayCluster are ready"
     if cluster and "rayClusterSpec" not in spec.fields:
         namespace = ManifestSection(manifest).at("metadata").text("namespace")
-        return OperatorStatus(OperatorProgress.WAITS, meaning, awaited=Ref("RayCluster", namespace, cluster))
-    return OperatorStatus(OperatorProgress.WAITS_FOR_READY, meaning)
+        awaited = Ref("RayCluster", namespace, cluster)
+        return OperatorStatus(OperatorProgress.WAITS, meaning, awaited=awaited, once_ready=once_ready)
+    return OperatorStatus(OperatorProgress.WAITS_FOR_READY, meaning, once_ready=once_ready)
 
 
 class RayClusterReader(JobReader):
