@@ -315,6 +315,36 @@ def test_a_ray_job_waits_for_ready_pods_only_if_some_are_not(state, selects_clus
         assert "kuberay-operator" in told.would_help[0].change
 
 
+DENIAL = 'admission webhook "guard" denied the request: no'
+BY_POLICY = "is forbidden: ValidatingAdmissionPolicy 'guard' with binding 'all' denied request: no"
+UNNAMED = "an object that its controller creates"
+
+
+@pytest.mark.parametrize(
+    ("kind", "resources", "message", "denied"),
+    [
+        ("TrainJob.trainer.kubeflow.org", ["jobsets"], DENIAL, "its JobSet"),
+        ("TrainJob.trainer.kubeflow.org", ["*"], DENIAL, UNNAMED),
+        ("TrainJob.trainer.kubeflow.org", None, DENIAL, UNNAMED),
+        ("TrainJob.trainer.kubeflow.org", None, f'jobsets.jobset.x-k8s.io "train" {BY_POLICY}', "its JobSet"),
+        ("RayJob.ray.io", ["rayclusters", "rayservices"], DENIAL, "its RayCluster"),
+        ("JobSet.jobset.x-k8s.io", ["pods", "jobs"], DENIAL, "its Job"),
+        ("PyTorchJob.kubeflow.org", ["services"], DENIAL, UNNAMED),
+        ("PyTorchJob.kubeflow.org", ["pods", "services"], DENIAL, "its Pods"),
+        ("Job.batch", None, DENIAL, "its Pods"),
+        ("Job.batch", None, f'pods "train-" {BY_POLICY}', "its Pods"),
+    ],
+)
+def test_a_denial_is_about_pods_only_if_it_can_be(kind, resources, message, denied):
+    subject, (job, *_), others = sample(kind, runs=False)
+    hooks = thing("ValidatingWebhookConfiguration", "c", api="admissionregistration.k8s.io/v1", namespace="")
+    hooks["webhooks"] = [{"name": "guard"} | ({"rules": [{"resources": resources}]} if resources else {})]
+
+    told = answer([*others, job, hooks, warning(job, message, at(1), reason="FailedCreate")], subject)
+
+    assert told.findings[0].summary.endswith(f"guard denies {denied}")
+
+
 @pytest.mark.parametrize("kind", ["Job.batch", "RayCluster.ray.io", "StatefulSet.apps"])
 def test_redaction_covers_the_messages_of_conditions(kind):
     subject, own, others = sample(kind, runs=True)

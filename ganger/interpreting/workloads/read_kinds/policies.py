@@ -84,8 +84,9 @@ def _admission_kind(name: str, versions: tuple[str, ...], edit_sign: tuple[str, 
 
 
 def _declare_webhook_kind(name: str) -> ReadKind:
-    """Declare a webhook configuration kind. Only names and a digest are stored: no URL and no CA bundle."""
-    webhooks = fields("failurePolicy", "name", clientConfig=fields(service=fields("", "namespace name")))
+    """Declare a webhook configuration kind. No URL and no CA bundle is stored."""
+    connection = fields(service=fields("", "namespace name"))
+    webhooks = fields("failurePolicy", "name", clientConfig=connection, rules=fields("resources"))
     kept = fields(names="digest", webhooks=webhooks)
     return ReadKind(_admission_kind(name, ("v1",), ("digest",)), kept, derive=_digest_of_webhooks)
 

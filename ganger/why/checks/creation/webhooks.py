@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from ganger.domain.kube.phrase import Phrase, QuotedText, Ref, join_first_few
+from ganger.domain.kube.wording import by_count, plural
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.commands import kubectl_on_object
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Quoted, Remedy, Stage
@@ -17,7 +18,7 @@ from ganger.interpreting.workloads.read_kinds.policies import (
     WEBHOOK_CONFIGURATIONS,
 )
 from ganger.why.case.case import Case
-from ganger.why.checks.common.job_parts import unfinished_job_objects
+from ganger.why.checks.common.job_parts import parsed_top_level_job, unfinished_job_objects
 from ganger.why.checks.common.program_logs import (
     component_for_stage,
     heed_message_or_read_log,
@@ -35,15 +36,17 @@ from ganger.why.checks.creation.template_check import (
 )
 
 _INVALID_OBJECT: Final = re.compile(r'(?P<kind>[A-Z]\w*)[\w.]* "[^"]*" is invalid: \[?(?P<field>[\w.\[\]]+):')
+_FORBIDDEN_RESOURCE: Final = re.compile(r'\b([a-z]+)[a-z0-9.-]* "[^"]*" is forbidden: ')
 
 
 class RefusedByWebhookCheck(CreationCheck):
-    """A webhook or an admission policy refuses a Pod. Only an Event can show that.
+    """A webhook or an admission policy refuses a Pod, or another object of the job. Only an Event shows that.
 
     - `creation.webhookFailed`: The API server could not call an admission webhook.
-    - `creation.webhookDenied`: An admission webhook denied the Pod. JobSet's webhook denies the other Pods
-      of a Job until its first Pod has a node. Five minutes later, that refusal is a cause.
-    - `creation.policyDenied`: A ValidatingAdmissionPolicy denied the Pod.
+    - `creation.webhookDenied`: An admission webhook denied a Pod, or an object such as the JobSet of a
+      TrainJob. JobSet's webhook denies the other Pods of a Job until its first Pod has a node. Five minutes
+      later, that refusal is a cause.
+    - `creation.policyDenied`: A ValidatingAdmissionPolicy denied a Pod or another object.
 
     A refusal is over once its webhook, policy or binding is deleted.
     In `whatif`, these codes have the status `unknown` if only another job in the namespace is refused.
@@ -129,9 +132,32 @@ def _objection(case: Case, refusal: CreationRefusal) -> Objection:
     if refusal.code == Code.CREATION_POLICY_DENIED:
         policy = Ref(ADMISSION_POLICY.kind.name, "", refusal.name)
         remedy = resubmit_remedy(case, "in a form that the policy allows")
-        return Objection((policy, f" denies {describe_rejected_pods(case)}"), (remedy,), states_effect=True)
+        denies = (policy, f" denies {_describe_denied_objects(case, refusal, {})}")
+        return Objection(denies, (remedy,), states_effect=True)
     configuration, webhook = next(_webhooks_with_name(case, refusal.name), (None, {}))
     return _webhook_objection(case, refusal, configuration, webhook)
+
+
+def _describe_denied_objects(case: Case, refusal: CreationRefusal, webhook: dict[str, Any]) -> str:
+    """Return words such as `its Pods` or `its JobSet`, as the message or the rules of `webhook` show them.
+
+    A webhook's denial does not name the object, whereas that of a policy begins with its resource.
+    """
+    resources = {each for rule in webhook.get("rules") or () for each in rule.get("resources") or ()}
+    if named := _FORBIDDEN_RESOURCE.search(refusal.said.message):
+        resources = {named[1]}
+    top = parsed_top_level_job(case)
+    makes = {kind.partition(".")[0]: count for kind, count in (top.makes if top else {}).items() if count}
+    # The Pods of such a job come from its child objects, so none was tried before a child exists.
+    may_have_tried_pods = not makes or bool(case.job.parts[1:] or case.job.pods)
+    may_cover_pods = not resources or not resources.isdisjoint(("pods", "*", "*/*"))
+    if resources == {"pods"} or (may_cover_pods and may_have_tried_pods):
+        return describe_rejected_pods(case)
+    match [kind for kind in makes if plural(kind).lower() in resources]:
+        case [kind]:
+            return f"its {by_count(makes[kind], kind, plural(kind))}"
+        case _:
+            return "an object that its controller creates"
 
 
 def _webhooks_with_name(case: Case, name: str) -> Iterator[tuple[Ref, dict[str, Any]]]:
@@ -148,7 +174,7 @@ def _webhook_objection(
 ) -> Objection:
     where: tuple[Phrase, ...] = (("the webhook belongs to ", configuration),) if configuration else ()
     if refusal.code == Code.CREATION_WEBHOOK_DENIED:
-        denies = (*_name_webhook(refusal), f" denies {describe_rejected_pods(case)}")
+        denies = (*_name_webhook(refusal), f" denies {_describe_denied_objects(case, refusal, webhook)}")
         remedy = resubmit_remedy(case, "in a form that the webhook allows")
         return Objection(denies, (remedy,), details=where, states_effect=True)
     repair: Phrase = ("repair the server of ", *_name_webhook(refusal))
