@@ -31,7 +31,7 @@ from ganger.record.arrivals import Scope
 from ganger.store.recorder_pages import RecorderResumeState
 from ganger.worker.cluster import Cluster
 
-OBSERVER_REVISION: Final = 11
+OBSERVER_REVISION: Final = 12
 """Raise it if the same objects give other events than before. Each record is then listed again, once.
 
 Otherwise the watches resume, and the log lacks a newly kept field until its object changes.
