@@ -7,19 +7,20 @@ from uuid import NAMESPACE_URL, uuid5
 
 from ganger.domain.errors import BadRequest
 from ganger.domain.events.envelope import USER
-from ganger.domain.kube.kinds import NAMESPACE, POD
+from ganger.domain.kube.kinds import NAMESPACE, POD, Kind
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.state import State
 from ganger.interpreting.admission import faults
 from ganger.interpreting.admission.admit import Change
 from ganger.interpreting.admission.api_types.meta import DEFAULT_NAMESPACE, generated_name
-from ganger.interpreting.findings.edits import PutObject
+from ganger.interpreting.findings.edits import ChangeObject, PutObject
 from ganger.interpreting.workloads.creation.missing_pods import decode_pod_spec
 from ganger.interpreting.workloads.creation.template_defaults import with_admission_defaults
 from ganger.interpreting.workloads.jobs.job_view import view_of
 from ganger.interpreting.workloads.jobs.manifests import ManifestSection
 from ganger.interpreting.workloads.jobs.pods_of_jobs import manifest_name, qualified_kind
 from ganger.interpreting.workloads.jobs.registry import readers_in
+from ganger.interpreting.workloads.read_kinds.kueue import ADMISSION_CHECK
 from ganger.interpreting.workloads.read_kinds.policies import LIMIT_RANGE
 from ganger.interpreting.workloads.read_scope import has_listed_all, is_redacted, lacks_other_namespaces
 from ganger.interpreting.workloads.trimming.declaration import ReadKind
@@ -51,6 +52,7 @@ from ganger.worker.cluster import Cluster
 _NEEDS_NEW_JOB: Final = (
     "this change may take effect only if you delete the job first, so ganger simulated that"
 )
+_ACTIVE: Final = {"conditions": [{"type": "Active", "status": "True"}]}
 
 
 def apply_to_fork(
@@ -205,11 +207,17 @@ def _with_pod_level_defaults(state: State, pod: dict[str, Any]) -> dict[str, Any
     return {**pod, "spec": {**pod["spec"], "resources": created["spec"]["resources"]}}
 
 
+def is_new_check(kind: Kind, change: Change) -> bool:
+    """Return whether this creates an AdmissionCheck. A fork has no controller that would activate it."""
+    return kind == ADMISSION_CHECK.kind and change == "created"
+
+
 def _apply_read_only_kind(
     cluster: Cluster, declared: ReadKind, manifest: dict[str, Any], is_accepted: bool
 ) -> RequestOutcome:
     state, key = cluster.state, ref_from_manifest(declared, manifest).key
     existing = state.read_objects.get(declared.name, {}).get(key)
+    change: Change = "created" if existing is None else "configured"
     if declared.kind.group == "batch":
         raise_if_invalid(
             manifest, cron_time_zone_faults(manifest, {} if existing is None else existing.manifest)
@@ -225,6 +233,12 @@ def _apply_read_only_kind(
     cluster.append(
         events_for_read_only_edit(state, cluster.manifests_at, declared, PutObject(wanted), uid), actor=USER
     )
+    if is_new_check(declared.kind, change):
+        activation = ChangeObject(declared.name, key, lambda check: check.update(status=_ACTIVE))
+        cluster.append(
+            events_for_read_only_edit(cluster.state, cluster.manifests_at, declared, activation, uid),
+            actor=USER,
+        )
     updated = cluster.state.read_objects[declared.name][key]
     if job is not None:
         if job.is_replaced_by_update(cluster.state):
@@ -233,6 +247,5 @@ def _apply_read_only_kind(
     if existing is not None:
         old, new = existing.manifest, updated.manifest
         warnings = [*warnings, *check_update_of_running_job(manifest, old, new, is_accepted=is_accepted)]
-    change: Change = "created" if existing is None else "configured"
     ignored = unknown_field_warnings(manifest, readers_in(state))
     return RequestOutcome(declared.kind, key, change, manifest, (*warnings, *ignored))

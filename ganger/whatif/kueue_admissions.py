@@ -192,9 +192,8 @@ class AdmissionComparison:
         if (granted := turns.admitted.get(key)) is None:
             return KueueAdmissionDecision(has_quota, doubt=turns.unknown.get(key, ""))
         if granted.checks:
-            return KueueAdmissionDecision(
-                False, doubt=f"it would get quota, and then wait for {', '.join(granted.checks)}"
-            )
+            checks = ", ".join(f"AdmissionCheck {name}" for name in granted.checks)
+            return KueueAdmissionDecision(False, doubt=f"it would get quota, and then wait for {checks}")
         job = case_in_fork(self._changed, turns.jobs[key]).job if key in turns.jobs else None
         facts = job.parts[0].facts if job and job.parts else None
         job_roles = {role.name.lower(): role for role in (facts.roles if facts else ()) if role.template}

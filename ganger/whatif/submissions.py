@@ -349,7 +349,11 @@ def _with_kueue_decision(
     if may_fit_across_flavors(case, submission.findings, written):
         doubt = "no flavor has quota for all its Pods, but Kueue admits them one by one"
         return submission._replace(findings=other_stages, not_judged=doubt, is_queued=True)
-    return submission._replace(not_judged=queue.doubt, is_queued=True)
+    doubts = [queue.doubt]
+    if queue.doubt:
+        coming = (each for each in other_stages if each.code == Code.SCHEDULING_NODE_COMING)
+        doubts += (Audience(case.ref.namespace).render(each.summary) for each in coming)
+    return submission._replace(not_judged="; ".join(doubts), is_queued=True)
 
 
 def _admit_pods(

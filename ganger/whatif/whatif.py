@@ -35,6 +35,7 @@ from ganger.whatif.affected_jobs import (
 )
 from ganger.whatif.answer import ChangedObject, WhatIf, mark_uncertain_starts_unknown
 from ganger.whatif.applied_gangs import doubts_by_namespace
+from ganger.whatif.apply_manifests import is_new_check
 from ganger.whatif.blocked_runs import runs_blocked_by_change
 from ganger.whatif.changed_forks import fork_twice, react_to_change, skip_first_configuration
 from ganger.whatif.forking.fork_jobs import RunKey, fold_jobs
@@ -230,6 +231,8 @@ def _assumptions(
         yield ASSUMED_VICTIMS
     if has_later_admissions:
         yield ASSUMED_LATER_ADMISSIONS
+    for check in (each for each in outcomes if is_new_check(each.kind, each.change)):
+        yield f"ganger assumes that the new AdmissionCheck {check.key} becomes active"
     yield from _replaced_change_sentences(outcomes, forks[1].requests.first_edits)
 
 

@@ -297,6 +297,8 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     misses_placement: bool = False
     """Whether a search has found a placement that the scheduler does not find."""
     refusal: Refusal | None = None
+    later_code: str = ""
+    """For a look ahead at the room for Pods: the code that this cause gets once they are scheduled."""
     topic: Topic | None = None
     shortage: NodeShortage | QuotaShortage | None = None
     standing: str = ""

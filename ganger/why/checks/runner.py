@@ -25,6 +25,7 @@ from ganger.interpreting.findings.codes import NOT_READ, Code, Trait
 from ganger.interpreting.findings.finding import Effect, Finding, Stage, Topic
 from ganger.interpreting.findings.headline import sort_headline_first
 from ganger.interpreting.findings.shown import render_finding
+from ganger.interpreting.workloads.read_kinds.kueue import MULTI_KUEUE
 from ganger.interpreting.workloads.read_scope import (
     has_unreadable,
     is_listing_forbidden,
@@ -32,6 +33,7 @@ from ganger.interpreting.workloads.read_scope import (
     scope_of,
 )
 from ganger.why.case.case import Case
+from ganger.why.case.kueue.lookup import awaits_check_of
 from ganger.why.case.succeeded_group import has_succeeded_earlier
 from ganger.why.checks.binding.chosen_nodes import has_chosen_node, without_guesses_about_room
 from ganger.why.checks.check import Check
@@ -238,6 +240,11 @@ _STEPS: Final = (
         _drop_scheduling_findings,
         "Pods that would do no work on a node, as after their leader's end, do not lack a node.",
         _is_scheduling_futile,
+    ),
+    _Step(
+        _drop_scheduling_findings,
+        "A job that MultiKueue will send to another cluster needs no node of this one.",
+        lambda case, _: awaits_check_of(case, MULTI_KUEUE),
     ),
     _Step(
         lambda run, findings: without_guesses_about_room(run.case, findings),

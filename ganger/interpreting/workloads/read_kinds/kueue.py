@@ -167,6 +167,9 @@ ADMISSION_CHECK: Final = _kueue_kind(
     "admissionchecks",
     fields(spec=fields("", "controllerName"), status=fields(conditions=CONDITIONS)),
 )
+MULTI_KUEUE: Final = f"{KUEUE_GROUP}/multikueue"
+PROVISIONING: Final = f"{KUEUE_GROUP}/provisioning-request"
+"""The `controllerName` of Kueue's own checks. They find another cluster for a job, or new nodes."""
 
 TOPOLOGY: Final = _kueue_kind(
     "Topology", "topologies", fields(spec=fields(levels=fields("", "nodeLabel"))), Traits(tested=("spec",))

@@ -8,6 +8,7 @@ from ganger.domain.kube.phrase import Phrase
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Topic
 from ganger.interpreting.workloads.jobs.owners import normalize_kind
+from ganger.interpreting.workloads.read_kinds.kueue import MULTI_KUEUE
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import is_finished_or_remote
 from ganger.why.checks.check import Check
@@ -15,7 +16,6 @@ from ganger.why.checks.common.job_parts import unfinished_job_objects
 from ganger.why.checks.controller.ended import job_deletion_time
 from ganger.why.checks.started import runs_under_other_controller
 
-_MULTI_KUEUE: Final = "kueue.x-k8s.io/multikueue"
 _CORRECT_KIND: Final = Remedy(kind=Fix.NEXT_STEP, phrase=("compare the job with the paths in its JobKind",))
 
 
@@ -104,7 +104,7 @@ class ManagedByOtherControllerCheck(Check):
             summary=("the managedBy field of ", part.ref, f" hands it to another controller, {manager}"),
             clauses=(
                 ("MultiKueue runs its Pods in a worker cluster, so ask there",)
-                if manager == _MULTI_KUEUE
+                if manager == MULTI_KUEUE
                 else ("only that controller creates its Pods, and this cluster has none of them",),
             ),
             not_judged=("managedBy",),

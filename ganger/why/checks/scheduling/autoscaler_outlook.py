@@ -10,7 +10,7 @@ from ganger.domain.kube.phrase import phrase
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
 from ganger.domain.objects import Pod
-from ganger.interpreting.findings.codes import Code, Trait
+from ganger.interpreting.findings.codes import Code, Trait, codes_with
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy, Stage
 from ganger.interpreting.findings.shortage import NodeShortage
 from ganger.interpreting.workloads.controllers.disk_affinity import disk_requirements, shape_with_disks
@@ -21,6 +21,7 @@ from ganger.interpreting.workloads.controllers.scale_up import (
     predict_autoscaler_help,
 )
 from ganger.interpreting.workloads.read_kinds.autoscaler_status import autoscaler_status
+from ganger.interpreting.workloads.read_kinds.kueue import PROVISIONING
 from ganger.interpreting.workloads.read_kinds.published_policy import published_policy
 from ganger.interpreting.workloads.reporters.cluster_autoscaler import (
     CLUSTER_AUTOSCALER,
@@ -30,6 +31,7 @@ from ganger.interpreting.workloads.reporters.cluster_autoscaler import (
     ScaleUpObstacle,
 )
 from ganger.why.case.case import Case
+from ganger.why.case.kueue.lookup import awaits_check_of
 from ganger.why.checks.common.pod_faults import untested_remedy
 from ganger.why.checks.common.program_logs import read_program_log_remedy
 from ganger.why.checks.common.scale_up import autoscaler_replies_to_pods, pods_of_fixed_pools
@@ -49,7 +51,12 @@ _FIRST_ANSWER_US: Final = 60 * SECOND
 def is_lack_of_nodes(finding: Finding) -> bool:
     """Whether more nodes of the right kind would end this cause."""
     is_of_room = finding.code == Code.SCHEDULING_ROOM and finding.resource is not None
-    return finding.needs_change and (finding.has(Trait.LIFTED_BY_NEW_NODES) or is_of_room)
+    is_lifted = _code_at_scheduling(finding) in codes_with(Trait.LIFTED_BY_NEW_NODES)
+    return finding.needs_change and (is_lifted or is_of_room)
+
+
+def _code_at_scheduling(finding: Finding) -> str:
+    return finding.later_code or finding.code
 
 
 def _may_end_with_new_nodes(case: Case, finding: Finding) -> bool:
@@ -100,11 +107,14 @@ def with_autoscaler_in_mind(case: Case, findings: Sequence[Finding]) -> Sequence
     causes = [each for each in findings if _may_end_with_new_nodes(case, each)]
     if not causes:
         return findings
-    if not (autoscaler := autoscaler_of((case.original or case).state)):
+    autoscaler = seen = autoscaler_of((case.original or case).state)
+    if not seen and awaits_check_of(case, PROVISIONING):
+        autoscaler = CLUSTER_AUTOSCALER  # it answers ProvisioningRequests, even if it shows no other sign
+    if not autoscaler:
         return [_with_zone_cures(case, each) if each is causes[0] else each for each in findings]
     others = [each for each in findings if each not in causes and not each.has(Trait.OF_AUTOSCALER)]
     lack = _LackOfNodes(causes, _pods_without_nodes(case, causes), others)
-    fixed = pods_of_fixed_pools(case, lack.pods)
+    fixed = pods_of_fixed_pools(case, lack.pods) if seen else []
     if fixed and len(fixed) == len(lack.pods):
         return findings
     answer = _reported_or_predicted_answer(case, autoscaler, lack, findings)
@@ -270,7 +280,7 @@ def _is_due_to_taints(lack: Finding) -> bool:
     if lack.code == Code.SCHEDULING_VOLUMES and isinstance(lack.shortage, NodeShortage):
         row = lack.shortage.rows[0]
         return not row.usable and any(nodes.verb == "has" for nodes in row.closed)
-    return lack.code == Code.SCHEDULING_TAINTS
+    return _code_at_scheduling(lack) == Code.SCHEDULING_TAINTS
 
 
 def _with_halt(case: Case, obstacle: ScaleUpObstacle | None) -> ScaleUpObstacle | None:

@@ -205,6 +205,7 @@ def _with_cause(case: Case, finding: Finding, analysis: Analysis) -> Finding:
     """Add the cause. A taint, selector or topology for which Kueue refuses the job is not said twice."""
     finding = with_cause_of_refusal(case, finding, analysis)
     kind = analysis.cause and analysis.cause.kind
+    finding = replace(finding, later_code=f"scheduling.{kind}" if kind else "")
     if kind is CauseKind.TOPOLOGY and _lacks_domain_in_kueue_too(case, finding):
         return replace(finding, ends_with=(*finding.ends_with, Stage.QUEUE))
     if kind is CauseKind.TAINTS:
