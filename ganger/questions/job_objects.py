@@ -30,7 +30,8 @@ from ganger.questions.job_warnings import ServedSchedulers, warn_of_bare_pods, w
 from ganger.questions.manifest_files import Manifests, add_location_to_errors
 from ganger.questions.notes import format_kind_counts, print_note, warn
 from ganger.questions.targets import NamedObject
-lazy from ganger.interpreting.workloads.validation.operators.registry import raise_if_scheduling_is_invalid
+lazy from ganger.interpreting.workloads.validation.made_objects import first_refused_object
+lazy from ganger.whatif.manifest_checks import validate_submitted_manifest
 
 _Manifest = dict[str, Any]
 
@@ -72,14 +73,16 @@ class JobObjects:
         self._stored_by_name = cache(self._index_by_name)
         self._stored_by_owner = cache(self._index_by_owner)
         self._namespace = namespace or DEFAULT_NAMESPACE
-        self._documents = [each for each in manifests.documents if not is_named_by_jobs(each.value)]
-        self._runtimes = [each.value for each in manifests.documents if is_named_by_jobs(each.value)]
-        self._workloads = [each.value for each in manifests.documents if _is_workload(each.value)]
+        self._use_documents(manifests.documents)
+
+    def _use_documents(self, documents: Sequence[Document]) -> None:
+        self._documents = [each for each in documents if not is_named_by_jobs(each.value)]
+        self._runtimes = [each.value for each in documents if is_named_by_jobs(each.value)]
+        self._workloads = [each.value for each in documents if _is_workload(each.value)]
 
     def to_apply(self, served_schedulers: ServedSchedulers) -> Application:
         """Return what to change, and warn of gangs that will not start whole. Raises CannotDo."""
-        for document in self._manifests.documents:
-            _validate_scheduling(document)
+        self._use_documents(list(map(_validated, self._manifests.documents)))
         if self._runtimes:
             kinds = format_kind_counts(Counter(each["kind"] for each in self._runtimes))
             print_note(f"used for the jobs in these files, but not stored: {kinds}")
@@ -91,8 +94,9 @@ class JobObjects:
                 documents.append(document)
                 continue
             job = self._expand(document)
-            if job.obstacle:
-                raise CannotDo(f"{document.location}: {job.title} would get no Pods: {job.obstacle}")
+            refused = first_refused_object(job.facts.made_objects)
+            if obstacle := refused.error.message if refused else job.obstacle:
+                raise CannotDo(f"{document.location}: {job.title} would get no Pods: {obstacle}")
             if reason := self._reason_to_leave(job):
                 warn(f"{job.title} is not applied: {reason}")
                 is_any_job_blocked = True
@@ -211,19 +215,12 @@ def _naming_location(document: Document) -> Iterator[None]:
         raise CannotDo(f"{document.location}: {refusal}") from refusal
 
 
-def _validate_scheduling(document: Document) -> None:
-    """Check only what becomes a group. The rest of a job becomes Pods, and admission judges these."""
-    is_of_job = is_of_known_job_kind(document.value) or is_named_by_jobs(document.value)
-    if not is_of_job or not _has_field(document.value.get("spec"), "scheduling"):
-        return
+def _validated(document: Document) -> Document:
+    """Return a job or a runtime as an API server would store it. Admission judges the other kinds."""
+    if not (is_of_known_job_kind(document.value) or is_named_by_jobs(document.value)):
+        return document
     with _naming_location(document):
-        raise_if_scheduling_is_invalid(document.value)
-
-
-def _has_field(value: Any, name: str) -> bool:
-    if isinstance(value, dict):
-        return name in value or any(_has_field(each, name) for each in value.values())
-    return isinstance(value, list) and any(_has_field(each, name) for each in value)
+        return replace(document, value=validate_submitted_manifest(document.value))
 
 
 def _is_workload(manifest: _Manifest) -> bool:

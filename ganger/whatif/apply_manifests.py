@@ -73,13 +73,15 @@ def apply_to_fork(
         for each in manifests
         if not is_job_of_unknown_kind(each, readers)
     ]
-    for manifest in named:
+    named = [
         validate_submitted_manifest(
-            manifest,
+            each,
             readers,
-            is_accepted=_subject_of(manifest) in accepted,
-            is_running=_is_running_job(cluster, manifest),
+            is_accepted=_subject_of(each) in accepted,
+            is_running=_is_running_job(cluster, each),
         )
+        for each in named
+    ]
     _validate_namespaces(cluster.state, named)
     # LimitRanges come first, since they give defaults to the Pods among the other manifests.
     limit_ranges = [each for each in named if qualified_kind(each) == LIMIT_RANGE.name]

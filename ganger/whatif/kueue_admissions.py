@@ -13,7 +13,6 @@ label itself.
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final
 
-from ganger.domain.errors import BadRequest
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
@@ -63,16 +62,13 @@ class WorkloadOutcome(WhatIfPart, frozen=True, kw_only=True):
 
 
 class AdmissionComparison:
-    """Compares Kueue's decisions in two forks after a change. Raises BadRequest for an invalid object."""
+    """Compares Kueue's decisions in two forks after a change."""
 
     def __init__(
         self, without: Fork, changed: Fork, outcomes: Sequence[RequestOutcome], server: PodDryRun | None
     ) -> None:
         self._without, self._changed, self._server = without, changed, server
-        touched = {(each.kind.name, each.key) for each in outcomes if each.kind.group == KUEUE_GROUP}
-        for fault in kueue_reading(changed.state).faults:
-            if fault.cause == "notModelled" and (fault.kind, fault.name) in touched:
-                raise BadRequest(f'{fault.kind} "{fault.name}" is invalid: {fault.field}: {fault.value}')
+        touched = any(each.kind.group == KUEUE_GROUP for each in outcomes)
         edited = self._written = job_manifests_among(outcomes)
         before, turns = simulate_kueue_cycles(without), simulate_kueue_cycles(changed, edited)
         self._turns, self._stored = turns, kueue_reading(changed.state).stored

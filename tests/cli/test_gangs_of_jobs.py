@@ -112,6 +112,11 @@ def test_whatif_deletes_the_pods_of_an_applied_job_and_does_not_take_them_for_ri
     )
 
 
+def _not_indexed(job):
+    """An Indexed Job cannot have every name, since its Pods get hostnames from it."""
+    return {**job, "spec": {**job["spec"], "completionMode": "NonIndexed"}}
+
+
 def _with_generate_name(job):
     return {**job, "metadata": {"generateName": "train-"}}
 
@@ -123,7 +128,7 @@ def _with_generate_name(job):
         (jobs.job_set([jobs.replicated("a", 1, 2, GANG), jobs.replicated("a-0", 1, 2, GANG)], None), 2),
         (_with_generate_name(jobs.job(2, GANG)), 1),
         (_with_generate_name(jobs.job_set([jobs.replicated("a", 1, 2)], GANG)), 1),
-        (jobs.job(2, GANG, name="a." + "b" * 61), 1),
+        (_not_indexed(jobs.job(2, GANG, name="a." + "b" * 61)), 1),
     ],
 )
 def test_the_groups_of_a_valid_job_have_valid_names(ganger, job, groups):

@@ -148,18 +148,17 @@ def test_new_job_in_kueue_starts_only_within_the_available_quota(whatif, pods, s
     assert [each["starts"] for each in json.loads(out)["submitted"]] == [starts]
 
 
-@pytest.mark.parametrize(
-    ("change", "named"),
-    [
-        (queue("queueingStrategy", to="Lottery"), "Lottery"),
-        (edit("ClusterQueue", "-a", "apiVersion", to="kueue.x-k8s.io/v2"), "kueue.x-k8s.io/v2"),
-    ],
-)
-def test_unknown_kueue_strategy_or_version_makes_admission_unknown(whatif, change, named):
+def test_unknown_kueue_version_makes_admission_unknown(whatif):
+    change = edit("ClusterQueue", "-a", "apiVersion", to="kueue.x-k8s.io/v2")
     _, out, _ = whatif("borrowing-limit", [change], "-o", "json")
     (told,) = json.loads(out)["admissions"]
     assert told["reserved"] is None
-    assert named in told["because"]
+    assert "kueue.x-k8s.io/v2" in told["because"]
+
+
+def test_cluster_queue_with_unknown_strategy_is_rejected(whatif):
+    _, _, err = whatif("borrowing-limit", [queue("queueingStrategy", to="Lottery")])
+    assert 'spec.queueingStrategy: Unsupported value: "Lottery"' in err
 
 
 def test_cluster_queue_with_invalid_quantity_is_rejected(whatif):

@@ -15,9 +15,9 @@ from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.resources import CPU
 from ganger.interpreting.admission import faults
 from ganger.interpreting.quota.tree import QuotaTree
+from ganger.interpreting.workloads.queues.kueue.rules import validate_against_schema
 from ganger.plan.load import Load, LoadJob
 from ganger.plan.queues.jobs import QueuedJobs
-from ganger.plan.queues.kueue_rules import validate_against_schema
 from ganger.plan.queues.objects import cluster_queue_and_blockers
 
 _IGNORE_UNDECLARED: Final = "IgnoreUndeclared"

@@ -21,22 +21,15 @@ from ganger.interpreting.admission.documents import Document, read_documents
 from ganger.interpreting.quota.objects import QuotaObjects
 from ganger.interpreting.quota.tree import QuotaTree
 from ganger.interpreting.workloads.jobs.manifests import ManifestSection, fault_of, field_value_error
-from ganger.interpreting.workloads.queues.kueue import queues
+from ganger.interpreting.workloads.queues.kueue.rules import kueue_object_faults
 from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_GROUP, KUEUE_VERSIONS
 from ganger.plan.load import CannotPlan, KueueChange, Load
 from ganger.plan.queues.configuration import KueueConfiguration
 from ganger.plan.queues.jobs import QueuedJobs
-from ganger.plan.queues.kueue_rules import cross_field_faults, schema_faults
 from ganger.plan.queues.limits import InadmissibleReason, inadmissible_job_reasons
 from ganger.plan.queues.objects import cluster_queue_and_blockers, quota_objects_over_time
 
-_READERS: Final = {
-    "ClusterQueue": queues.read_cluster_queue,
-    "Cohort": queues.read_cohort,
-    "LocalQueue": queues.read_local_queue,
-    "ResourceFlavor": queues.read_flavor,
-}
-_KINDS: Final = (*_READERS, "Namespace", "Configuration")
+_KINDS: Final = ("ClusterQueue", "Cohort", "LocalQueue", "ResourceFlavor", "Namespace", "Configuration")
 _CONFIG_GROUP: Final = f"config.{KUEUE_GROUP}"
 _SKIPPED_KINDS: Final = {
     "AdmissionCheck": "checks pass at once",
@@ -166,16 +159,11 @@ class _QueueFile:
                 )
             self.configuration = KueueConfiguration(manifest)
             return
-        for fault in schema_faults(manifest):
+        for fault in kueue_object_faults(manifest):
             raise ValueError(fault)
         metadata, key = manifest["metadata"], manifest["metadata"]["name"]
         if kind == "LocalQueue":
             key = f"{metadata.setdefault('namespace', 'default')}/{key}"
-        queues.labels_in(ManifestSection(manifest).at("metadata", "labels"))
-        if kind in _READERS:
-            _READERS[kind](ManifestSection(manifest))
-        for fault in cross_field_faults(kind, manifest.get("spec", {})):
-            raise ValueError(fault)
         first = self.objects.setdefault((kind, key), document)
         if _spec_and_labels(first) != _spec_and_labels(document):
             fault = faults.duplicate("metadata.name", key)

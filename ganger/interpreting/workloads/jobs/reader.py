@@ -207,6 +207,7 @@ class JobFacts(NamedTuple):
     - `operator_status`: what the operator reports. It takes precedence over the status of the Pods.
     - `restarts`: whether the job creates a failed part again.
     - `makes`: how many objects of each kind of job it needs for its Pods, by `ReadKind.name`.
+    - `made_objects`: the custom resources that its controller will create, if they may be refused.
     - `is_autoscaled`: whether an autoscaler chooses the job's size, and not its user.
     - `locks`: the locks that the job has, as the messages of waiting jobs name them.
     - `blocked`: the condition by which its controller makes no Pod until its scheduling objects are right.
@@ -267,6 +268,7 @@ class JobFacts(NamedTuple):
     joins: JoinedWorkload | None = None
     other_gang: str = ""
     safe_evictions: int = 0
+    made_objects: tuple[Mapping[str, Any], ...] = ()
 
     def reports_progress(self, *progress: OperatorProgress) -> bool:
         return (

@@ -116,6 +116,28 @@ def is_built_in_kind(manifest: Mapping[str, Any]) -> bool:
     return qualified_kind(manifest) in _BUILT_IN
 
 
+def without_pruned_nulls(value: Any, *, is_custom: bool = False) -> Any:
+    """Return a manifest without the null fields that an API server drops from a custom resource.
+
+    A built-in kind keeps them, also inside an AppWrapper: there, `cpu:` without a value means 0.
+    Source: apiextensions-apiserver, PruneNonNullableNullsWithoutDefaults.
+    """
+    if isinstance(value, list):
+        return [without_pruned_nulls(each, is_custom=is_custom) for each in value]
+    if not isinstance(value, Mapping):
+        return value
+    if {"apiVersion", "kind"} <= value.keys():
+        is_custom = _is_custom_resource(value)
+    kept = ((name, each) for name, each in value.items() if each is not None or not is_custom)
+    return {name: without_pruned_nulls(each, is_custom=is_custom) for name, each in kept}
+
+
+def _is_custom_resource(manifest: Mapping[str, Any]) -> bool:
+    """Return whether a CRD defines the kind. Kubernetes' own groups have no dot, or end with `.k8s.io`."""
+    group = str(manifest.get("apiVersion")).rpartition("/")[0]
+    return "." in group and not group.endswith(".k8s.io")
+
+
 def describe_possible_mistakes(manifest: Mapping[str, Any], readers: _Readers) -> Iterator[str]:
     """Yield a warning phrase for each likely mistake in a job manifest that passed validation."""
     if is_built_in_kind(manifest):

@@ -24,9 +24,10 @@ from ganger.interpreting.workloads.creation.job_controller import (
     job_of_cron_job,
     objects_for_request,
 )
-from ganger.interpreting.workloads.creation.made_objects import RefusedObject, first_refused_object
 from ganger.interpreting.workloads.jobs.reader import GROUP_TEMPLATE, GroupRequest, JobFacts, JobPart
 from ganger.interpreting.workloads.jobs.readers.batch import TEMPLATE_SUFFIX, BatchJobReader, CronJobReader
+from ganger.interpreting.workloads.read_scope import is_redacted
+from ganger.interpreting.workloads.validation.made_objects import RefusedObject, first_refused_object
 from ganger.why.case.case import Case
 from ganger.why.case.job_controller import (
     MadeForJob,
@@ -67,19 +68,49 @@ class RefusedObjectCheck(Check):
     without an owner, even if the Job asks for no gang. That fails if the Job's name has a dot or more than 57
     characters, if its PriorityClass is a system class or never preempts, or if another Job has a PodGroup
     from the same template. Only a refused Workload gives an Event.
+
+    A TrainJob gets no Pods if its JobSet is refused. That has the TrainJob's name, to which JobSet adds a
+    suffix for each Job and Pod. The result must have at most 63 characters.
     """
 
     codes = (Code.CONTROLLER_OBJECT_REFUSED,)
 
     def applies(self, case: Case) -> bool:
-        may_lack_pods = bool(case.job.missing) or case.job.wanted is None
-        return may_lack_pods and case.state.kubernetes_version.may_refuse_groups_of_jobs
+        return bool(case.job.missing) or case.job.wanted is None
 
     def run(self, case: Case) -> Iterator[Finding]:
+        yield from _refused_custom_resources(case)
+        if not case.state.kubernetes_version.may_refuse_groups_of_jobs:
+            return
         for job in _new_jobs(case):
             if (finding := _finding_for(case, job)) is not None:
                 yield finding
                 return
+
+
+def _refused_custom_resources(case: Case) -> Iterator[Finding]:
+    if case.job.pods or is_redacted(case.state):  # a pseudonym has another length than the name
+        return
+    for part, facts in unfinished_job_objects(case):
+        if (refused := first_refused_object(facts.made_objects)) is None:
+            continue
+        kind, fault = refused.manifest["kind"], refused.error.causes[0]
+        if fault.field == "metadata.name":
+            rule = fault.message.rpartition('": ')[2]  # without the name itself
+            summary = f"its name {rule}"
+            clause = f"its {kind} gets the same name, and the webhook of {kind} rejects that"
+            remedy: Phrase = ("submit ", part.ref, " under another name")
+        else:
+            clause = fault.message
+            summary = f"{fault.field} is invalid in the {kind} that it needs"
+            remedy = ("correct ", part.ref, " or its runtime")
+        yield Finding(
+            code=Code.CONTROLLER_OBJECT_REFUSED,
+            status=Effect.BLOCKS if case.forked_at is None else Effect.WOULD_BLOCK,
+            summary=(summary,),
+            clauses=((clause,),),
+            remedies=(Remedy(kind=Fix.CHANGE_TEMPLATE, phrase=remedy, subjects=(part.ref.subject,)),),
+        )
 
 
 def _new_jobs(case: Case) -> Iterator[_NewJob]:
@@ -136,7 +167,7 @@ def _refused_object(case: Case, job: _NewJob, *, with_policy: bool) -> RefusedOb
     elif with_policy and not case.state.kubernetes_version.makes_gangs_of_indexed_jobs:
         group["preemptionPolicy"] = PREEMPT_LOWER
     world = Batch(case.state, case.cluster.manifest_at, now=case.now, new_uid=str)
-    return first_refused_object(world, made)
+    return first_refused_object(made, world)
 
 
 def _class_name(case: Case, job: _NewJob) -> str:

@@ -151,15 +151,18 @@ class TrainJobReader(JobReader):
         if manifest[RUNTIME] is None:
             return facts._replace(absent=_runtime_ref(manifest))
         try:
-            inner = _facts_of_job_set(manifest)
+            job_set = _build_job_set(manifest)
+            inner = _facts_of_job_set(job_set, ManifestSection(manifest[RUNTIME]).at("spec"))
         except ValueError as error:
             fault = fault_of(error)
             raise field_value_error(f"in the JobSet of its runtime, {fault.field}", fault.message) from None
+        kind = _JOB_SET.declared.kind
         is_gang = "coscheduling" in ManifestSection(manifest).at(RUNTIME, "spec", "podGroupPolicy").fields
         return facts._replace(
             roles=_roles_without_paths(inner.roles),
             order=inner.order,
             makes={**inner.makes, _JOB_SET.declared.name: 1},
+            made_objects=({**job_set, "apiVersion": kind.api_version, "kind": kind.name},),
             unchecked=(*inner.unchecked, *([WAITS_FOR_ITSELF] if is_gang and inner.order else ())),
             minimum=inner.minimum,
             other_gang="spec.podGroupPolicy of its runtime" if is_gang else inner.other_gang,
@@ -190,12 +193,11 @@ def _with_runtime(train_job: Mapping[str, Any], runtime: Mapping[str, Any]) -> M
     return {**train_job, RUNTIME: {"spec": runtime.get("spec")}, UNCHECKED: unchecked}
 
 
-def _facts_of_job_set(train_job: Mapping[str, Any]) -> JobFacts:
+def _facts_of_job_set(job_set: Mapping[str, Any], runtime: ManifestSection) -> JobFacts:
     """Parse the JobSet of a TrainJob, with the groups that Trainer itself makes for its Pods.
 
     Trainer's gangs do not wait for a role that depends on another member, such as MPI's launcher.
     """
-    job_set, runtime = _build_job_set(train_job), ManifestSection(train_job[RUNTIME]).at("spec")
     facts = _JOB_SET.parse_job(job_set)
     if runtime.fields.get("scheduling") is None:
         return facts

@@ -23,6 +23,7 @@ from ganger.interpreting.workloads.creation.invalid_quantities import first_inva
 from ganger.interpreting.workloads.jobs.manifests import ManifestSection, fault_of
 from ganger.interpreting.workloads.jobs.per_state import once_per_state
 from ganger.interpreting.workloads.queues.kueue import queues
+from ganger.interpreting.workloads.queues.kueue.rules import kueue_object_faults
 from ganger.interpreting.workloads.queues.kueue.workloads import (
     StoredWorkload,
     format_claim_names,
@@ -245,6 +246,13 @@ def _parse_object(
         value, version = read(whole), whole.text("apiVersion")
     except ValueError as error:
         return None, invalid_object_stop(kind, key, fault_of(error))
+    if whole.at("metadata").text("uid") == key:  # it had no uid, so no API server has accepted it
+        # An unknown policy is not invalid here: it may come from a later Kueue.
+        found = (
+            each for each in kueue_object_faults(whole.fields) if each.reason != "FieldValueNotSupported"
+        )
+        if (fault := next(found, None)) is not None:
+            return None, invalid_object_stop(kind, key, fault)
     is_known = version.rpartition("/")[2] in kinds.KUEUE_VERSIONS
     return value, None if is_known else QueueStop("unknownPolicy", kind, key, "apiVersion", version)
 

@@ -1,6 +1,5 @@
 """Applies the rules of its operator to a submitted job, and to the jobs that it wraps."""
 
-import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
@@ -8,11 +7,9 @@ from ganger.domain.errors import FieldError
 from ganger.interpreting.admission.api_types.go_types import to_plain_json
 from ganger.interpreting.admission.claims.checks import Faults
 from ganger.interpreting.workloads.jobs.manifests import ManifestSection
-from ganger.interpreting.workloads.jobs.registry import READER_OF
 from ganger.interpreting.workloads.jobs.unchecked_fields import UNCHECKED
 from ganger.interpreting.workloads.validation.manifest_faults import (
     embedded_objects,
-    manifest_faults,
     raise_if_invalid,
 )
 from ganger.interpreting.workloads.validation.operators import (
@@ -79,7 +76,6 @@ _SCHEDULING_RULES: Final = {
     "trainer.kubeflow.org/v1alpha1/TrainingRuntime": _RUNTIME_RULES,
 }
 """The rules for `spec.scheduling`, which come from later releases of the operators than `_RULES`."""
-_IN_SCHEDULING: Final = re.compile(r"spec\.scheduling\b")
 _METADATA: Final[Schema] = {"name": str, "annotations": STRINGS, "labels": STRINGS, "ownerReferences": [dict]}
 
 
@@ -90,30 +86,7 @@ def raise_if_operator_refuses(manifest: Mapping[str, Any], *, is_accepted: bool,
     A dry run asks no controller, and does not judge wrapped jobs.
     If the job `is_running`, the rules of its controller are left to `check_update_of_running_job`.
     """
-    _raise_if_rules_refuse(
-        manifest, _jobs_with_rules(manifest), is_accepted=is_accepted, is_running=is_running
-    )
-
-
-def raise_if_scheduling_is_invalid(manifest: Mapping[str, Any]) -> None:
-    """Raise BadRequest if an API server or an operator would refuse the object's `scheduling`."""
-    in_scheduling = (
-        each for each in manifest_faults(manifest, READER_OF) if _IN_SCHEDULING.search(each.field)
-    )
-    raise_if_invalid(manifest, in_scheduling)
-    if (rules := _SCHEDULING_RULES.get(_versioned_kind(manifest))) is not None:
-        job = ManifestSection(to_plain_json(manifest))
-        _raise_if_rules_refuse(manifest, [(job, rules)], is_accepted=False, is_running=False)
-
-
-def _raise_if_rules_refuse(
-    manifest: Mapping[str, Any],
-    jobs: Iterable[tuple[ManifestSection, _OperatorRules]],
-    *,
-    is_accepted: bool,
-    is_running: bool,
-) -> None:
-    for job, rules in jobs:
+    for job, rules in _jobs_with_rules(manifest):
         hint = f" (by the rules of {rules.operator})"
         is_judged = is_accepted and not job.path
         errors = schema_faults(job.fields, {"metadata": _METADATA, "spec": rules.spec_schema}, job.path)

@@ -5,13 +5,26 @@ In a schema, an object is a dict in which "!" marks a required field, a list has
 tuple has the allowed values, and a function gives the faults of a name. `object` is any value.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final
 
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.interpreting.admission import faults, names
+from ganger.interpreting.workloads.jobs.manifests import ManifestSection, fault_of
+from ganger.interpreting.workloads.queues.kueue import queues
+from ganger.interpreting.workloads.queues.kueue.workloads import read_workload
+from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_VERSIONS
 
+_READERS: Final[Mapping[str, Callable[[ManifestSection], object]]] = {
+    "ClusterQueue": queues.read_cluster_queue,
+    "Cohort": queues.read_cohort,
+    "LocalQueue": queues.read_local_queue,
+    "ResourceFlavor": queues.read_flavor,
+    "Topology": queues.read_topology_levels,
+    "Workload": read_workload,
+    "WorkloadPriorityClass": queues.read_priority_class_value,
+}
 _TYPE_NAMES: Final = {str: "a string", int: "a whole number", dict: "an object", list: "a list"}
 _NAME: Final = names.subdomain_errors
 _STOP_POLICIES: Final = ("None", "Hold", "HoldAndDrain")
@@ -64,8 +77,27 @@ _METADATA: Final = {"name!": _NAME, "namespace": names.dns_label_errors, "labels
 )
 
 
-def schema_faults(manifest: Mapping[str, Any]) -> Iterator[FieldError]:
-    """Yield a Kueue manifest's unknown and missing fields, and wrong values. It must have no nulls."""
+def kueue_object_faults(manifest: Mapping[str, Any], *, is_accepted: bool = False) -> list[FieldError]:
+    """Return why an object of Kueue, or a Namespace, would be refused. It is plain JSON without nulls.
+
+    After a dry run (`is_accepted`), or in an unknown version, ganger must only be able to read it.
+    """
+    kind, version = manifest["kind"], manifest["apiVersion"].rpartition("/")[2]
+    is_known = kind == "Namespace" or version in KUEUE_VERSIONS
+    has_rules = is_known and not is_accepted and kind in ("ClusterQueue", *_SPEC_SCHEMAS)
+    if has_rules and (found := list(_schema_faults(manifest))):
+        return found
+    whole = ManifestSection(manifest)
+    try:
+        queues.labels_in(whole.at("metadata", "labels"))
+        if kind in _READERS:
+            _READERS[kind](whole)
+    except ValueError as error:
+        return [fault_of(error)]
+    return list(_cross_field_faults(kind, manifest.get("spec", {}))) if has_rules else []
+
+
+def _schema_faults(manifest: Mapping[str, Any]) -> Iterator[FieldError]:
     is_old = manifest["apiVersion"].endswith("v1beta1")
     spec = _SPEC_SCHEMAS.get(manifest["kind"]) or {
         **_CLUSTER_QUEUE_SCHEMA,
@@ -104,7 +136,7 @@ def validate_against_schema(value: Any, schema: Any, path: str) -> Iterator[Fiel
         yield from (faults.invalid(path, value, rule) for rule in schema(value))
 
 
-def cross_field_faults(kind: str, spec: Mapping[str, Any]) -> Iterator[FieldError]:
+def _cross_field_faults(kind: str, spec: Mapping[str, Any]) -> Iterator[FieldError]:
     """Yield errors for fields of `spec` that conflict. Its schema and quantities must be valid."""
     yield from _quota_faults(kind, spec)
     preemption, search = spec.get("preemption", {}), spec.get("flavorFungibility", {})
