@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.kube.phrase import Ref
 from ganger.domain.state.state import State
+from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.shown import ShownFinding
 from ganger.interpreting.workloads.jobs.job_view import JobView, root_group_of
 from ganger.whatif.forking.forks import Fork
@@ -61,6 +62,46 @@ def with_warnings_and_doubts(
         replace(job, warnings=(*warnings.get(job.subject, ()), *job.warnings)).with_dry_run(dry_run)
         for job in jobs
     ]
+
+
+def with_one_verdict_per_gang(
+    jobs: list[SubmittedJob], submissions: Sequence[Submission], fork: Fork
+) -> list[SubmittedJob]:
+    """Return `jobs` so that no member of a gang would start if ganger cannot tell that of another member.
+
+    The members were submitted in turn, so only the checks of the last ones have seen enough of the gang.
+    """
+    if not {True, None} <= {job.starts for job in jobs}:
+        return jobs
+    gangs = {each.ref.subject: _gangs_of(case) for each in submissions if (case := each.case_for_fork(fork))}
+    doubts = {
+        gang: job.not_judged for job in jobs if job.starts is None for gang in gangs.get(job.subject, ())
+    }
+    results = []
+    for job in jobs:
+        doubt = next((doubts[gang] for gang in gangs.get(job.subject, ()) if gang in doubts), "")
+        results.append(_with_doubt_of_gang(job, doubt) if doubt else job)
+    return results
+
+
+def _with_doubt_of_gang(job: SubmittedJob, doubt: str) -> SubmittedJob:
+    """Replace a start, or a doubt about the fit of a part of the gang. The job's own causes stay."""
+    outdated = [
+        each
+        for each in job.findings
+        if each.code == Code.SCHEDULING_NOT_JUDGED and job.not_judged in each.clauses
+    ]
+    if job.not_judged == doubt or not (job.starts or outdated):
+        return job
+    findings = tuple(each for each in job.findings if each not in outdated)
+    return replace(job, starts=None, not_judged=doubt, findings=findings)
+
+
+def _gangs_of(case: Case) -> list[str]:
+    """Return the groups with the gang policy that the job's Pods are in, directly or through a tree."""
+    keys = dict.fromkeys(pod.group for pod in case.job.pods if pod.group)
+    chains = (case.state.forest.ancestor_chain(POD_GROUP.name, key) for key in keys)
+    return [group.subject for chain in chains for group in chain.groups if group.policy == "gang"]
 
 
 def add_remedies_to_blocked_jobs(

@@ -56,6 +56,7 @@ from ganger.whatif.submitted_jobs import NOT_ASKED, DryRun, SubmittedJob
 from ganger.whatif.submitted_results import (
     add_remedies_to_blocked_jobs,
     submission_result,
+    with_one_verdict_per_gang,
     with_warnings_and_doubts,
 )
 from ganger.why.case.case import NO_JOB, Case
@@ -196,6 +197,7 @@ def whatif(
     )
     unserved = find_unserved_objects(without.cluster, outcomes, dry_run, skipped)
     jobs = [with_source_doubt(job, without.state, unserved) for job in jobs]
+    jobs = with_one_verdict_per_gang(jobs, submissions, changed)
     remedied = add_remedies_to_blocked_jobs(jobs, submissions, forks, outcomes, is_past_deadline)
     warned = refusals.add_to_undecided(remedied, submissions, dry_run)
     submitted = tuple(replace(job, findings=mark_repeats(job.findings)) for job in warned)
