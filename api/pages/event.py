@@ -8,12 +8,12 @@ from fastapi.responses import Response
 
 from ganger.api.access import user_access_of
 from ganger.api.pages.decisions import outcome_label
-from ganger.api.pages.frame import KINDS_WITH_PAGES, QuestionPageRoute, render_stateless_page
+from ganger.api.pages.frame import KINDS_WITH_PAGES, At, PageFrame, QuestionPageRoute
 from ganger.api.pages.links import ROOT
 from ganger.api.routers.rejections import make_examiner
 from ganger.api.served_cluster import ExistingCluster, ServedCluster
 from ganger.api.tenants.answers import make_visibility_predicate, visible_event
-from ganger.api.url_parameters import Position
+from ganger.api.url_parameters import Position, state_as_of
 from ganger.audit.rejections import rejection_of_event
 from ganger.domain.errors import Expired
 from ganger.domain.events.envelope import decode_line
@@ -22,11 +22,9 @@ from ganger.domain.kube.times import rfc3339_micro
 from ganger.history.group_origins import GroupOrigins
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.one_event import DescribedEvent, describe_event
-from ganger.history.recent_versions import is_dump
 from ganger.interpreting.describing.change_words import field_name, format_whole_value
 from ganger.interpreting.describing.figures.references import format_subject
 from ganger.interpreting.findings.finding import Outlook
-from ganger.quota.tree import has_queues
 from ganger.store.chain import StoredEvent
 from ganger.store.skipped_damage import left_out_if_unreadable
 
@@ -52,27 +50,25 @@ class _PlainCause(NamedTuple):
 
 
 @router.get("/log/{position}")
-def event(request: Request, served: ExistingCluster, position: Position) -> Response:
+def event(request: Request, served: ExistingCluster, position: Position, at: At = None) -> Response:
     """Show an event in words. The page is made of what `/ganger/v1/log` sends to the same user."""
     cluster = served.cluster
     stored = cluster.log.get(position)
     if stored is None:
         raise Expired(f"there is no event at position {position}")
     begin = cluster.log.position_before_start()  # a pruned log keeps single events from before it
+    with state_as_of(cluster, at) as (state, now):
+        page = PageFrame(request, cluster, at, state, now)
     render = partial(
-        render_stateless_page,
-        request,
+        page.render,
         "event.html",
         title=f"Event {position}",
         event_position=position,
-        time=rfc3339_micro(stored.at),
+        event_time=rfc3339_micro(stored.at),
         type=stored.type,
-        has_history=not is_dump(cluster, cluster.state),
-        may_read_events=True,
         has_previous=position - 1 > begin,
         has_next=begin <= position < cluster.log.head().position,
         step=decode_line(stored.line).batch if position > begin else None,
-        has_queues=has_queues(cluster.state),
     )
     visible = visible_event(request, stored)
     if visible is None:

@@ -10,7 +10,7 @@ from ganger.api.clusters import AllClusters
 from ganger.api.concurrency_limits import ConcurrencyLimit, concurrency_limits_of
 from ganger.api.pages.address import exact_time
 from ganger.api.pages.frame import At, PageFrame, PageRoute, render_stateless_page
-from ganger.api.pages.links import ROOT, Links
+from ganger.api.pages.links import ROOT, Links, first_page_of_cluster
 from ganger.api.served_cluster import ExistingCluster
 from ganger.api.subjects import make_name_resolver
 from ganger.api.tenants.answers import make_visibility_predicate
@@ -49,7 +49,7 @@ router = APIRouter(prefix=ROOT, include_in_schema=False, route_class=_SearchRout
 
 
 @router.get("/clusters")
-def all_clusters(request: Request, clusters: AllClusters) -> Response:
+def all_clusters(request: Request, clusters: AllClusters, at: At = None) -> Response:
     """The clusters of the store. None of them is opened."""
     allowed = [
         each
@@ -57,14 +57,14 @@ def all_clusters(request: Request, clusters: AllClusters) -> Response:
         if user_access_of(request).can_access_cluster(each.name)
     ]
     rows = [(each, rfc3339(each.newest_at_us)) for each in allowed]
-    return render_stateless_page(request, "clusters.html", title="Clusters", rows=rows)
+    return render_stateless_page(request, "clusters.html", at, title="Clusters", rows=rows)
 
 
 @router.get("/find")
 def find(request: Request, served: ExistingCluster, text: SearchText = "", at: At = None) -> Response:
     """Redirect to the object, moment or cluster in the search field, or list what the text may mean."""
     cluster = served.cluster
-    name, moment = _split_name_and_moment(cluster, text.split())
+    name, moment = _split_name_and_moment(cluster, text.split(), at)
     at = at if moment is None else moment or None
     links = Links(request, at)
     if not name:
@@ -85,7 +85,7 @@ def find(request: Request, served: ExistingCluster, text: SearchText = "", at: A
         if position := _find_creation_within_minute(cluster, subject, now):
             return RedirectResponse(links.of(subject, at=position))
     if len(clusters) == 1 and not results:
-        return RedirectResponse(Links(request, moment or None).cluster(clusters[0]))
+        return RedirectResponse(first_page_of_cluster(clusters[0], moment))
     if _is_moment(name) and not (results or clusters):
         return RedirectResponse(links.to(at=name))
     if moment is not None:
@@ -128,7 +128,7 @@ def _is_moment(text: str) -> bool:
     return is_age_or_written_time(text) or not is_relative_time(text)
 
 
-def _split_name_and_moment(cluster: ClusterView, words: list[str]) -> tuple[str, str | None]:
+def _split_name_and_moment(cluster: ClusterView, words: list[str], at: str | None) -> tuple[str, str | None]:
     """Split search words into an object name (may be empty) and an `exact_time` (may be None).
 
     `job llama` becomes `job/llama`. A lone word such as `42` or `monday`, or an age without a minus such as
@@ -140,5 +140,5 @@ def _split_name_and_moment(cluster: ClusterView, words: list[str]) -> tuple[str,
         text = " ".join(rest).removeprefix("at ")
         may_be_name = AGE.fullmatch(text) is not None and not text.startswith("-")
         if _is_moment(text) and not may_be_name:
-            return "/".join(name).lower(), exact_time(cluster, "at", text)
+            return "/".join(name).lower(), exact_time(cluster, "at", text, at)
     return "/".join(words).lower(), None

@@ -8,7 +8,7 @@ from typing import Annotated, Any, Final, NamedTuple
 
 from fastapi import APIRouter, Query, Request
 from fastapi.exceptions import RequestValidationError
-from fastapi.responses import Response
+from fastapi.responses import RedirectResponse, Response
 from markupsafe import Markup
 from pydantic import BeforeValidator
 from starlette.concurrency import run_in_threadpool
@@ -28,12 +28,12 @@ from ganger.api.pages.formatting import (
     split_at_mentions,
     wrap_times_in_html,
 )
-from ganger.api.pages.links import ROOT, Links, link_to_requested_page
+from ganger.api.pages.links import OR_LATER, ROOT, Links, link_to_requested_page
 from ganger.api.pages.lists import LISTED_KINDS
 from ganger.api.pages.live_updates import answer_load_or_update, retry_mark
 from ganger.api.pages.page_cache import PageCache
 from ganger.api.pages.templating import html_response, render_template
-from ganger.api.pages.too_early import TooEarly, check_not_too_early
+from ganger.api.pages.too_early import TooEarly, find_too_early
 from ganger.api.served_cluster import get_existing_cluster
 from ganger.api.suggestions import with_suggestion
 from ganger.api.tenants.answers import redact_page_values
@@ -89,7 +89,11 @@ class PageRoute(PastStateRoute):
                 at = request.query_params.get("at")
                 if at and "name" in request.path_params and not isinstance(error, WrongPath):
                     cluster = (await get_existing_cluster(request)).cluster
-                    await run_in_question_slot(request, partial(check_not_too_early, request, cluster, at))
+                    early = await run_in_question_slot(request, partial(find_too_early, request, cluster, at))
+                    if early is not None and OR_LATER in request.query_params:
+                        return RedirectResponse(link_to_requested_page(request, {"at": early.first.logged}))
+                    if early is not None:
+                        raise early from error
                 raise
 
         async def handle_page_request(request: Request) -> Response:
@@ -139,7 +143,7 @@ class PageFrame:
         self.sees_all = user_access_of(request).sees_all
         self.position = state.position
         self.moment = Moment(state.position, now)
-        self.now = Links(request, None)
+        self.links = Links(request, at)
         self.chosen = _nonempty_parameters(request, "at", "level", *_VIEW_PARAMETERS)
         self._values = _base_template_values(request, at) | {"position": state.position, "time": rfc3339(now)}
         self.marked_changes: Sequence[MarkedChange] = ()
@@ -149,11 +153,10 @@ class PageFrame:
         self.has_queues = has_queues(state)
         queues = state.read_objects.get(CLUSTER_QUEUE.name, {})
         self.names = ObjectLinker(
-            GroupOrigins(cluster), Links(request, at), frozenset(queues if self.sees_all else ())
+            GroupOrigins(cluster), self.links, frozenset(queues if self.sees_all else ())
         )
         self._values |= {
             "changed": self.link_with_parameters,
-            "chosen": self.chosen,
             "has_history": not is_dump(cluster, state),
             "has_queues": self.has_queues,
             "names": self.names,
@@ -172,7 +175,7 @@ class PageFrame:
     def enable_live_updates(self) -> None:
         """Make the browser refresh the page after any event; not for the past or a saved file."""
         if self._values["at"] is None and not self._values["is_saved"]:
-            self._values["stream"] = self.now.event_stream_url(after=self.position)
+            self._values["stream"] = self.links.event_stream_url(after=self.position)
 
     def add_unredacted_values(self, **parameters: str) -> None:
         """Pass user input to the templates unredacted: redaction would confirm a guessed name."""
@@ -228,9 +231,9 @@ class PageFrame:
         return render_template(template, values) + retry_mark(error)
 
 
-def render_stateless_page(request: Request, template: str, **values: object) -> Response:
+def render_stateless_page(request: Request, template: str, at: str | None, **values: object) -> Response:
     """Render a page that needs no cluster state, such as the list of clusters."""
-    return html_response(template, _base_template_values(request, None) | redact_page_values(request, values))
+    return html_response(template, _base_template_values(request, at) | redact_page_values(request, values))
 
 
 def _base_template_values(request: Request, at: str | None) -> dict[str, object]:
@@ -240,7 +243,6 @@ def _base_template_values(request: Request, at: str | None) -> dict[str, object]
         "cluster": request.app.state.title
         or request.scope.get(CLUSTER_KEY, request.app.state.clusters.default),
         "links": Links(request, at),
-        "now": Links(request, None),
         "here": here,
         "requested": requested,
         "retry": lambda query: link_to_requested_page(request, requested | query),

@@ -83,7 +83,7 @@ def _gantt_template_values(
     job = target.subject if answer.job is None else answer.job.subject
     life = list(bars_of_life(whole_periods(periods_of_namesake(cluster, Ref.parse(job), page.position))))
     waits = [each for each in life if each.kind == "waits"]
-    own_row = BarRow(display_name(job, target.namespace), page.now.of(job), "this job", waits, own=True)
+    own_row = BarRow(display_name(job, target.namespace), page.links.of(job), "this job", waits, own=True)
     wait = _wait_before_start(life, since, end)
     chart = BarChart(
         [], begin, end + max((end - begin) // 50, 1), min(page.moment.now, end) if answer.entity else None
@@ -120,7 +120,7 @@ def _usage_bar_row(page: PageFrame, usage: NodesHeld, namespace: str | None) -> 
     started = parse_rfc3339(usage.since)
     return BarRow(
         name=display_name(usage.workload or usage.object, namespace),
-        link=page.now.of(page.names.titles.job_of(usage.object)),
+        link=page.links.of_maybe_later(page.names.titles.job_of(usage.object)),
         note=amount_with_unit(usage.amount, usage.resource),
         periods=[
             BarPeriod("waits", parse_rfc3339(usage.created), started),
@@ -151,7 +151,7 @@ def longest_waits_template_values(
     except ProjectionStopped:
         return {"longest": None, "is_left_out": True}
     jobs = filter(is_wanted, projection.jobs)
-    longest = longest_waits_chart(jobs, TimeWindow(begin, projection.end), page.now)
+    longest = longest_waits_chart(jobs, TimeWindow(begin, projection.end), page.links)
     return {"longest": longest, "days": _DAYS if since > begin else None}
 
 

@@ -100,7 +100,7 @@ class _ChangesPage:
     def _render(self, page: PageFrame, exact: ChangesQuery, answer: Changes) -> Response:
         page.add_unredacted_values(
             period_end=exact.until or "",
-            json_link=page.now.api("/changes", **exact.model_dump(exclude_defaults=True)),
+            json_link=page.links.api("/changes", **exact.model_dump(exclude_defaults=True)),
             refresh_link=self._refresh_link(page, answer),
         )
         is_behind = exact.until is None and answer.until.position < page.position
@@ -126,5 +126,5 @@ class _ChangesPage:
 
 def _marks_of(page: PageFrame, answer: Changes, until: str | None) -> Iterator[MarkedChange]:
     for each in sorted(in_listed_order(answer.operations), key=attrgetter("since")):
-        link = page.now.to(f"/changes/{each.position}", at=until) if each.position else "#operations"
+        link = page.links.to(f"/changes/{each.position}", at=until) if each.position else "#operations"
         yield MarkedChange(max(each.since, answer.since.time), each.summary, link, is_harmful=bool(each.hurt))

@@ -142,11 +142,11 @@ def report(request: Request, served: ExistingCluster, query: Annotated[_Query, Q
         figures=list(_headline_report_figures(totals)),
         chart=gpu_chart(projection, begin, end, sees) if begin < end else None,
         longest=longest_waits_chart(
-            jobs, TimeWindow(window_from_log_start_to_now(cluster).begin, projection.end), page.now
+            jobs, TimeWindow(window_from_log_start_to_now(cluster).begin, projection.end), page.links
         ),
-        csv_link=page.now.to("/report.csv", **json_parameters, by=by),
+        csv_link=page.links.to("/report.csv", **json_parameters, by=by),
         as_json=[
-            (f"by {each}", page.now.api("/report", **json_parameters, by=each))
+            (f"by {each}", page.links.api("/report", **json_parameters, by=each))
             for each in dict.fromkeys((*GROUPINGS, by))
         ],
         label=grouping_label_key(by) or "",
@@ -375,7 +375,7 @@ def _table_rows(
                 left = round(left + parts[-1][-1], 2)
         name, link = _group_name(group), ""
         if by == "job":
-            link = page.now.of(f"{group.kind}/{name}")
+            link = page.links.of(f"{group.kind}/{name}")
         elif by == "namespace":
             link = page.link_with_parameters({"namespace": name, "by": "job"})
         elif by == "size":

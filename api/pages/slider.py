@@ -177,6 +177,6 @@ def _link_to_time_window(page: PageFrame, window: TimeWindow, whole: TimeWindow)
     """Link to this page with another time range, left open-ended if it reaches the end of the log."""
     end = None if window.end == whole.end else format_url_time(window.end)
     query = _NO_WINDOW | {"from": format_url_time(window.begin), "to": end}
-    if page.period is not None:
-        query["at"] = None  # the moment would cut the new period short
+    if page.period is not None and "at" in page.chosen and page.moment.now < window.end:
+        query["at"] = format_url_time(window.end)  # the moment would cut the new period short
     return page.link_with_parameters(query)

@@ -13,6 +13,7 @@ from jinja2.runtime import Context
 from markupsafe import Markup, escape
 
 from ganger.api.pages import formatting
+from ganger.api.pages.links import form_of_link
 from ganger.api.pages.paging import paginate
 from ganger.api.pages.quota_bars import quota_bar_parts
 from ganger.api.pages.stages import build_stage_row, css_tone_of
@@ -75,7 +76,7 @@ def _link_positions(context: Context, sentence: str, lists: Sequence[Sequence[in
         return escape(sentence)
 
     def link(position: int) -> str:
-        return Markup('<a class="named" href="{}">{}</a>').format(context["now"].event(position), position)
+        return Markup('<a class="named" href="{}">{}</a>').format(context["links"].event(position), position)
 
     named = {format_positions(each): each for each in lists if each}
     parts = formatting.split_at_mentions(escape(sentence), named)
@@ -103,7 +104,12 @@ _environment = Environment(
     trim_blocks=True,
     lstrip_blocks=True,
 )
-_environment.globals |= {"scripts": SCRIPTS, "detail_lines": detail_lines, "operation_words": operation_words}
+_environment.globals |= {
+    "scripts": SCRIPTS,
+    "detail_lines": detail_lines,
+    "form_of_link": form_of_link,
+    "operation_words": operation_words,
+}
 _environment.filters |= {
     "headline": answer.headline_of,
     "brief": answer.without_side_remarks,

@@ -36,24 +36,25 @@ class TooEarly(NotFound):
         self.first = first
 
 
-def check_not_too_early(request: Request, cluster: ClusterView, at: str) -> None:
-    """Raise TooEarly if the exact moment `at` precedes the object of the request's path. It can block."""
+def find_too_early(request: Request, cluster: ClusterView, at: str) -> TooEarly | None:
+    """Return the error if the exact moment `at` precedes the object of the request's path. It can block."""
     try:
         ref = _object_of_path(cluster, **request.path_params)
     except NotFound:  # it never existed, as the page's own error says
-        return
+        return None
     lives = Excerpt(cluster, ref).object_lifetimes
     life = next((each for each in lives if each.events), None)
     if life is None:
-        return
+        return None
     event, cut = life.events[0], cluster.log.head_before_start()
     position, logged = max(event.position, cut.position), max(event.at, cut.at)
     is_early = int(at) < position if at.isdecimal() else parse_rfc3339(at) < logged
-    if is_early:
-        created = life.created or event.at
-        title = f"{GroupOrigins(cluster).kind_of(ref.subject)} {ref.key}"
-        is_late = logged - created > _USUAL_DELAY_US
-        raise TooEarly(FirstMoment(title, rfc3339(created), format_url_time(logged), is_late))
+    if not is_early:
+        return None
+    created = life.created or event.at
+    title = f"{GroupOrigins(cluster).kind_of(ref.subject)} {ref.key}"
+    is_late = logged - created > _USUAL_DELAY_US
+    return TooEarly(FirstMoment(title, rfc3339(created), format_url_time(logged), is_late))
 
 
 def _object_of_path(cluster: ClusterView, kind: str, name: str, namespace: str = "") -> Ref:

@@ -101,7 +101,7 @@ def remedies_template_values(
 
 
 def _mark_of(page: PageFrame, change: BlamedChange) -> MarkedChange:
-    link = page.now.event(change.position) if change.position and page.may_read_events() else "#changed"
+    link = page.links.event(change.position) if change.position and page.may_read_events() else "#changed"
     return MarkedChange(change.time, change.text, link)
 
 
@@ -129,7 +129,7 @@ def what_if(
         tried = served.tool_cache(RemedySimulator).simulate_remedy(
             question, change, partial(has_disconnected, request), make_visibility_predicate(request)
         )
-        view = RemedyComparisonView(tried, Links(request, at))
+        view = RemedyComparisonView(tried, page.links)
         return {"tried": tried, "view": view, "is_observed": served.cluster.is_observed}
 
     answer = page.render(
@@ -222,7 +222,7 @@ class RemedyComparisonView:
         for job in jobs[:MAX_SHOWN]:
             first = next(iter(job.without.periods), None)
             comes_later = first is not None and first.begin != self._tried.fork.time
-            link = self._links.of(job.job, at=None) if comes_later else self._links.of(job.job)
+            link = self._links.of_maybe_later(job.job) if comes_later else self._links.of(job.job)
             rows.append(BarRow(_name_without_namespace(job.job), link, "without", _bar_periods(job.without)))
             rows.append(BarRow(_describe_gain_or_loss(job), "", "with", _bar_periods(job.changed)))
         return BarChart(rows, self._begin, self._end)

@@ -3,6 +3,7 @@
 import json
 import re
 from contextlib import closing
+from urllib.parse import urlsplit
 
 import msgspec
 import pytest
@@ -189,4 +190,4 @@ def test_page_changes_has_a_mark_that_leads_to_the_operation(served, query):
     (link,) = re.findall(rf'<a href="([^"]+)" aria-label="[^"]*{WORDS}"', html)
     operation = Page(served.client.get(link).text)
     assert "kubectl label node n2" in operation.text
-    assert f"/ui/log/{POSITION}" in operation.links
+    assert f"/ui/log/{POSITION}?{urlsplit(link).query}".removesuffix("?") in operation.links

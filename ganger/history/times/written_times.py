@@ -75,6 +75,10 @@ def is_day_or_clock_time(text: str) -> bool:
     return bool(words and _DAY_AND_TIME.fullmatch(words))
 
 
+def is_time_without_day(text: str) -> bool:
+    return re.fullmatch(f"{_TIME}(?: utc)?", _normalize(text)) is not None
+
+
 def format_in_utc(moment: datetime) -> str:
     return moment.astimezone(UTC).isoformat().replace("+00:00", "Z")
 

@@ -86,10 +86,12 @@ def test_several_matches_are_listed_with_gangs_first(api_on_both: Api) -> None:
     assert "Nothing in cluster" in _search_page(api, "default/%").text
 
 
-def test_match_created_after_the_searched_time_links_to_the_present(api: Api) -> None:
+def test_match_created_after_the_searched_time_leads_to_its_first_moment(api: Api) -> None:
     page = _search_page(_populated(api), "llama 1")
     assert "created later" in page.text
-    assert LLAMA in page.links
+    (link,) = (each for each in page.links if each.startswith(f"{LLAMA}?"))
+    first = api.client.get(link, follow_redirects=True).raise_for_status()
+    assert (first.url.path, list(first.url.params)) == (LLAMA, ["at"])
 
 
 def test_an_object_is_found_in_the_minute_of_its_creation(api: Api) -> None:

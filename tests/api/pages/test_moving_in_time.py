@@ -78,7 +78,7 @@ def week(api: Api):
 def test_each_way_to_another_time_keeps_the_filters(week, path):
     filters = FILTERED[path]
     past = Controls(week.client.get(path, params=filters | {"at": NOW}).raise_for_status().text)
-    assert sorted(past.form) == sorted((filters | {"at": NOW}).items())
+    assert sorted(past.form) == sorted((filters | {"at": NOW, "shown": NOW}).items())
     assert (urlsplit(past.links["now"]).path, query_of(past.links["now"])) == (path, filters)
     assert "so all times are counted until then" in Page(week.client.get(past.links["now"]).text).text
 
@@ -182,7 +182,8 @@ def test_a_wrong_time_can_be_corrected_without_losing_the_filters(week, path, wr
     assert (reply.status_code, said in Page(reply.text).text) == (code, True)
     field = list(wrong)[-1]
     form = Controls(reply.text, field).form
-    assert sorted(form) == sorted(asked.items())
+    shown = {"shown": asked["at"]} if code == 404 else {}  # the log has that time, but not yet the object
+    assert sorted(form) == sorted((asked | shown).items())
     assert week.client.get(path, params=dict(form) | {field: NOW}).status_code == 200
 
 
