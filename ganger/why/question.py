@@ -218,12 +218,24 @@ def _object_conclusions(
             waiting := past.state.members_of(key).pending
         ):  # the job of a missing group
             return _object_conclusions(past, POD, min(waiting), level, budget)
-        return _deleted_object_conclusions(past, kind, key, level)
+        return _deleted_object_conclusions(past, _kind_of_deleted(past, kind, key), key, level)
     if kind.name not in SCHEDULED_KINDS:
         return Conclusions.from_analysis(past.analyze_object(kind, record))
     return _run_checks(
         Case(past.cluster, past.state, past.now, Ref.parse(f"{kind.name}/{key}"), level), budget
     )
+
+
+def _kind_of_deleted(past: PastCluster, kind: Kind, key: str) -> Kind:
+    """Return the kind under which the log has deleted an object; a Workload of Kueue was a group."""
+    if kind in (POD_GROUP, WORKLOAD) and past.state.observed is not None:
+        for each in (kind, POD_GROUP, COMPOSITE_POD_GROUP):
+            events = past.cluster.log.history(
+                f"{each.name}/{key}", until=past.state.position, newest_first=True
+            )
+            if any(event.type == f"{each.name}Deleted" for event in events):
+                return each
+    return kind
 
 
 def _deleted_object_conclusions(past: PastCluster, kind: Kind, key: str, level: int) -> Conclusions:

@@ -1,14 +1,17 @@
 """A position opens its event in words."""
 
 import re
+from compression import zstd
 
 import pytest
 
 from ganger.audit.rejections import Paging, RejectionFilter, select_rejections
 from ganger.domain.kube.kinds import NODE
+from ganger.store.files.importing import import_log
 from support.objects.build import node, pod
 from support.pages.html_pages import Page
 from support.pages.served_examples import CLUSTERS, SAVED, serve_incident, serve_saved
+from support.paths import DATA
 
 
 def text_of(api, position):
@@ -82,3 +85,16 @@ def test_rejection_keeps_the_message_of_the_scheduler_below_its_cause(api):
     assert lead.startswith("Unschedulable and stuck: ")
     assert "0/1 nodes" not in lead
     assert "attempt 1: Unschedulable" in text_of(api, 3)
+
+
+@pytest.mark.slow
+def test_links_of_an_event_lead_to_objects_that_are_deleted(api):
+    with zstd.open(DATA / "stories" / "quota-wait.jsonl.zst") as log:
+        import_log(api.clusters.store, "record", log)
+    root = "/clusters/record"
+    events = api.client.get(f"{root}/ganger/v1/log?type=ObjectGone&limit=1000").json()["items"]
+    last_of_kind = {each["event"]["payload"]["kind"]: each["event"]["position"] for each in events}
+    assert "Workload.kueue.x-k8s.io" in last_of_kind
+    pages = [Page(api.client.get(f"{root}/ui/log/{each}").text) for each in last_of_kind.values()]
+    links = {link for page in pages for link in page.links if "/namespaces/" in link}
+    assert [link for link in sorted(links) if api.client.get(link).status_code != 200] == []
