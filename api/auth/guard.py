@@ -8,6 +8,7 @@ has taken a slot, and the fast path would skip it.
 """
 
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import Final
 
@@ -15,6 +16,7 @@ from fastapi.routing import iter_route_contexts
 from starlette.concurrency import run_in_threadpool
 from starlette.datastructures import MutableHeaders
 from starlette.requests import Request
+from starlette.responses import Response
 from starlette.routing import BaseRoute
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
@@ -27,13 +29,13 @@ from ganger.api.access import (
     access_policy_of,
     user_access_of,
 )
-from ganger.api.auth.rules import OPEN_PATHS, READ_ONLY_POSTS, access_rules_by_route
-from ganger.api.auth.sign_in import is_ui_path, render_access_denied_page
+from ganger.api.auth.rules import OPEN_PATHS, READ_ONLY_POSTS, UI_RIGHT, access_rules_by_route
+from ganger.api.auth.sign_in import is_ui_path, render_refusal_page
 from ganger.api.auth.tokens import READ_METHODS, extract_token
 from ganger.api.errors import UnknownPath, WrongPath, error_response, wrong_method_error
 from ganger.api.line_streams import NDJSON
 from ganger.api.suggestions import with_suggestion
-from ganger.domain.errors import Forbidden, Refused
+from ganger.domain.errors import Forbidden, NotFound, Refused
 
 RECHECK_US: Final = 1_000_000
 
@@ -54,10 +56,7 @@ class AuthGuard:
         except Refused as refusal:
             if isinstance(refusal, WrongPath):
                 refusal = await with_suggestion(Request(scope), refusal)
-            as_page = access_policy_of(scope).authority is not None and is_ui_path(scope["path"])
-            answer = (
-                render_access_denied_page(Request(scope), refusal) if as_page else error_response(refusal)
-            )
+            answer = await _answer_refusal(Request(scope), refusal)
         await answer(scope, receive, send)
 
     async def _authorize_and_choose_app(self, scope: Scope) -> ASGIApp:
@@ -68,6 +67,8 @@ class AuthGuard:
         policy, answer = access_policy_of(scope), self._app
         if policy.authority is None:
             scope[ACCESS_KEY] = UNRESTRICTED
+            if _wants_page(Request(scope)):
+                self._match_route(scope)  # the application would answer an unknown path with JSON
         else:
             path, parameters = self._match_route(scope)
             if path in OPEN_PATHS:
@@ -114,6 +115,31 @@ class AuthGuard:
             raise Forbidden(f"forbidden: there is no right for {route}")
         access.require_rights(*self._rules[route](request))
         return access
+
+
+def _wants_page(request: Request) -> bool:
+    has_tokens = access_policy_of(request).authority is not None
+    return is_ui_path(request.scope["path"]) and (
+        has_tokens or "text/html" in request.headers.get("accept", "")
+    )
+
+
+async def _answer_refusal(request: Request, refusal: Refused) -> Response:
+    if not _wants_page(request):
+        return error_response(refusal)
+    authority = access_policy_of(request).authority
+    if authority is not None and isinstance(refusal, Forbidden | NotFound):
+        with suppress(Refused):  # then the page is the one that everyone can see
+            request.scope[ACCESS_KEY] = await run_in_threadpool(_authorize_for_pages, authority, request)
+    page = await render_refusal_page(request, refusal, may_use_pages=ACCESS_KEY in request.scope)
+    page.headers["Cache-Control"] = "no-store"
+    return page
+
+
+def _authorize_for_pages(authority: Authority, request: Request) -> UserAccess:
+    access = _authenticate_request(authority, request)
+    access.require_rights(UI_RIGHT)
+    return access
 
 
 def _method_of_route(scope: Scope) -> str:

@@ -21,7 +21,7 @@ AccessRule = Callable[[Request], Sequence[Right]]
 
 _API_ROOT: Final = "/ganger/v1"
 _IN_NAMESPACE: Final = "namespaces/{namespace}/{kind}/{name}"
-_UI_RIGHT: Final = PathRight("get", "/ui")
+UI_RIGHT: Final = PathRight("get", "/ui")
 
 OPEN_PATHS: Final = frozenset(
     "/livez /readyz /healthz /ui/style.css /ui/icon.svg /ui/scripts/{file} /ui/sign-in /ui/sign-out "
@@ -33,7 +33,7 @@ READ_ONLY_POSTS: Final = frozenset({f"{_API_ROOT}/whatif", f"{_API_ROOT}/replay"
 """The routes that change nothing, although their method is POST."""
 
 READER_PATHS: Final = (
-    _UI_RIGHT.path,
+    UI_RIGHT.path,
     *(
         f"{_API_ROOT}/{name}"
         for name in (
@@ -52,7 +52,7 @@ _DISCOVERY: Final = (
 def access_rules_by_route() -> Mapping[str, AccessRule]:
     """The rules by method and path of their routes, such as `GET /ui/{kind}`."""
     log = _rule_with_fixed_rights(PathRight("get", f"{_API_ROOT}/log"))
-    changes_page = _rule_with_fixed_rights(_UI_RIGHT, PathRight("get", f"{_API_ROOT}/changes"))
+    changes_page = _rule_with_fixed_rights(UI_RIGHT, PathRight("get", f"{_API_ROOT}/changes"))
     return {
         **{f"GET {path}": _rule_with_fixed_rights() for path in _DISCOVERY},
         **{
@@ -100,13 +100,13 @@ def access_rules_by_route() -> Mapping[str, AccessRule]:
         f"POST {_API_ROOT}/whatif": _rule_with_fixed_rights(
             ResourceRight("create", "pods", subresource="whatif"), list_pods_right()
         ),
-        **{f"GET {path}": _rule_with_fixed_rights(_UI_RIGHT) for path in ("/", "/ui/clusters", "/ui/find")},
-        "GET /ui": lambda request: [_UI_RIGHT, *_queried_namespace_rights(request)],
-        "GET /ui/decisions": lambda request: [_UI_RIGHT, *_queried_namespace_rights(request)],
-        "GET /ui/why": lambda request: [_UI_RIGHT, *_path_and_namespace_rights("why", request)],
-        "GET /ui/report": lambda request: [_UI_RIGHT, *_path_and_namespace_rights("report", request)],
-        "GET /ui/report.csv": lambda request: [_UI_RIGHT, *_path_and_namespace_rights("report", request)],
-        "GET /ui/quota": _rule_with_fixed_rights(_UI_RIGHT, PathRight("get", f"{_API_ROOT}/quota")),
+        **{f"GET {path}": _rule_with_fixed_rights(UI_RIGHT) for path in ("/", "/ui/clusters", "/ui/find")},
+        "GET /ui": lambda request: [UI_RIGHT, *_queried_namespace_rights(request)],
+        "GET /ui/decisions": lambda request: [UI_RIGHT, *_queried_namespace_rights(request)],
+        "GET /ui/why": lambda request: [UI_RIGHT, *_path_and_namespace_rights("why", request)],
+        "GET /ui/report": lambda request: [UI_RIGHT, *_path_and_namespace_rights("report", request)],
+        "GET /ui/report.csv": lambda request: [UI_RIGHT, *_path_and_namespace_rights("report", request)],
+        "GET /ui/quota": _rule_with_fixed_rights(UI_RIGHT, PathRight("get", f"{_API_ROOT}/quota")),
         "GET /ui/changes": changes_page,
         "GET /ui/changes/{position}": changes_page,
         "GET /ui/log": log,
@@ -189,7 +189,7 @@ def _list_page_rights(request: Request) -> list[Right]:
     """
     kind = find_kind(request.path_params["kind"])
     return (
-        [_UI_RIGHT]
+        [UI_RIGHT]
         if kind is None or kind.namespaced
-        else [_UI_RIGHT, *_resource_rights(kind, "list", request)]
+        else [UI_RIGHT, *_resource_rights(kind, "list", request)]
     )

@@ -13,9 +13,11 @@ from ganger.api.auth.reviews import KubernetesAuthority
 from ganger.api.auth.tokens import COOKIE, NoToken, parse_token
 from ganger.api.bodies import read_body
 from ganger.api.errors import unknown_route_error
+from ganger.api.pages.frame import error_page
 from ganger.api.pages.links import DOCS, ROOT, Links
+from ganger.api.pages.quota import redirect_to_queue
 from ganger.api.pages.templating import html_response
-from ganger.domain.errors import BadRequest, Refused
+from ganger.domain.errors import BadRequest, Forbidden, Refused
 from ganger.worker.error_status import http_status_code
 
 MAX_TOKEN_BYTES: Final = 4000
@@ -77,15 +79,26 @@ def is_ui_path(path: str) -> bool:
     return path in ("/", DOCS, ROOT) or path.startswith(f"{ROOT}/")
 
 
-def render_access_denied_page(request: Request, refusal: Refused) -> Response:
-    """Render the sign-in page, with the reason why the request was denied."""
+async def render_refusal_page(request: Request, refusal: Refused, *, may_use_pages: bool) -> Response:
+    """Render the reason for a refusal. Only a user who `may_use_pages` gets the cluster's name and tabs."""
+    if not may_use_pages:
+        return _render_form(request, _link_to_refused_page(request), refusal)
+    if not isinstance(refusal, Forbidden) or access_policy_of(request).authority is None:
+        return await error_page(request, refusal)
+    if redirect := redirect_to_queue(request):
+        return redirect
+    form = _form_values(request, _link_to_refused_page(request))
+    return _allow_posting(await error_page(request, refusal, root=ROOT, **form))
+
+
+def _link_to_refused_page(request: Request) -> str:
     links = Links(request, None)
     if request.scope["path"] == DOCS:
         page = links.docs()
     else:
         page = links.to(quote(request.scope["path"].removeprefix(ROOT).rstrip("/")))
     query = request.scope["query_string"].decode(errors="replace")
-    return _render_form(request, f"{page}?{query}" if query else page, refusal)
+    return f"{page}?{query}" if query else page
 
 
 def _parse_and_authenticate_token(authority: Authority, text: str) -> str:
@@ -103,21 +116,26 @@ def _is_https(request: Request) -> bool:
 
 def _render_form(request: Request, wanted: str, refusal: Refused | None = None) -> Response:
     title = "Sign in" if refusal is None or isinstance(refusal, Unauthorized) else "Not shown"
+    return _render_page(title, refusal, **_form_values(request, wanted))
+
+
+def _form_values(request: Request, wanted: str) -> dict[str, object]:
     authority = _require_authority(request)
-    return _render_page(
-        title,
-        refusal,
-        wanted=wanted,
-        audiences=authority.audiences if isinstance(authority, KubernetesAuthority) else None,
-    )
+    audiences = authority.audiences if isinstance(authority, KubernetesAuthority) else None
+    return {"wanted": wanted, "audiences": audiences}
 
 
 def _render_page(title: str, refusal: Refused | None, **values: object) -> Response:
     error = "" if refusal is None or isinstance(refusal, NoToken) else str(refusal)
     code = 200 if refusal is None else http_status_code(refusal)
-    page = html_response("sign_in.html", {"title": title, "error": error, "root": ROOT, **values}, code=code)
-    # With `no-referrer` a form is sent with `Origin: null`, and refused as that of another site.
-    page.headers["Referrer-Policy"] = "same-origin"
+    values |= {"title": title, "error": error, "root": ROOT, "has_token": isinstance(refusal, Forbidden)}
+    page = html_response("sign_in.html", values, code=code)
     if isinstance(refusal, Unauthorized):
         page.headers["WWW-Authenticate"] = "Bearer"
+    return _allow_posting(page)
+
+
+def _allow_posting(page: Response) -> Response:
+    # With `no-referrer` a form is sent with `Origin: null`, and refused as that of another site.
+    page.headers["Referrer-Policy"] = "same-origin"
     return page

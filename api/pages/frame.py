@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Callable, Coroutine, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from typing import Annotated, Any, Final, NamedTuple
@@ -21,7 +22,7 @@ from ganger.api.concurrency_limits import (
     run_in_question_slot,
 )
 from ganger.api.errors import WrongPath, bad_parameter_error, handle_ganger_error
-from ganger.api.pages.address import TIME_PARAMETERS, redirect_to_exact_times
+from ganger.api.pages.address import SHOWN, TIME_PARAMETERS, redirect_to_exact_times
 from ganger.api.pages.formatting import (
     sentence_html,
     shorten_gpu_amounts,
@@ -37,6 +38,7 @@ from ganger.api.pages.too_early import TooEarly, find_too_early
 from ganger.api.served_cluster import get_existing_cluster
 from ganger.api.suggestions import with_suggestion
 from ganger.api.tenants.answers import redact_page_values
+from ganger.api.url_parameters import parse_moment
 from ganger.domain.errors import Expired, GangerError, NotFound
 from ganger.domain.kube.kinds import NODE, POD_GROUP, WORKLOAD
 from ganger.domain.kube.phrase import Ref
@@ -66,6 +68,8 @@ _VIEW_PARAMETERS = ("since", "until", "from", "to", "resource", "namespace", "ca
 """The parameters of the chart and of the list of jobs, which stay when the moment changes."""
 
 KINDS_WITH_PAGES: Final = {*SCHEDULED_KINDS, WORKLOAD.name, *(each.declared.kind.name for each in READERS)}
+
+_READ_EVENTS: Final = PathRight("get", "/ganger/v1/log")
 
 _NAME: Final = re.compile(r"\w+(?:[.-]+\w+)*")
 
@@ -101,11 +105,11 @@ class PageRoute(PastStateRoute):
                 with skipping_damage():  # `PageFrame.render` names it
                     return await answer_load_or_update(request, answer_at_exact_times)
             except RequestValidationError as wrong:
-                return await _error_page(request, bad_parameter_error(wrong))
+                return await error_page(request, bad_parameter_error(wrong))
             except WrongPath as error:
-                return await _error_page(request, await with_suggestion(request, error))
+                return await error_page(request, await with_suggestion(request, error))
             except GangerError as error:
-                return await _error_page(request, error)
+                return await error_page(request, error)
 
         return handle_page_request
 
@@ -157,11 +161,10 @@ class PageFrame:
         )
         self._values |= {
             "changed": self.link_with_parameters,
-            "has_history": not is_dump(cluster, state),
-            "has_queues": self.has_queues,
             "names": self.names,
+            **_tab_values(cluster, state),
         }
-        self.has_workloads = self._values["has_workloads"] = bool(queues)
+        self.has_workloads = bool(queues)
         if state.observed is not None and self.sees_all:  # they can quote files and kubectl
             self._values["unread"] = summarize_missing_rights(state.observed.lacks, scope_of(state))
         is_over = at is None and now == simulation_end_time(cluster)
@@ -170,7 +173,7 @@ class PageFrame:
 
     def may_read_events(self) -> bool:
         """Return True if the user may follow a link to an event. It can block."""
-        return user_access_of(self._request).has_right(PathRight("get", "/ganger/v1/log"))
+        return user_access_of(self._request).has_right(_READ_EVENTS)
 
     def enable_live_updates(self) -> None:
         """Make the browser refresh the page after any event; not for the past or a saved file."""
@@ -262,20 +265,45 @@ def _base_template_values(request: Request, at: str | None) -> dict[str, object]
     }
 
 
+def _tab_values(cluster: ClusterView, state: State) -> dict[str, object]:
+    return {
+        "has_history": not is_dump(cluster, state),
+        "has_queues": has_queues(state),
+        "has_workloads": bool(state.read_objects.get(CLUSTER_QUEUE.name)),
+    }
+
+
 def _nonempty_parameters(request: Request, *names: str) -> dict[str, str]:
     return {name: value for name in names if (value := request.query_params.get(name))}
 
 
-async def _error_page(request: Request, error: GangerError) -> Response:
+async def error_page(request: Request, error: GangerError, **form: object) -> Response:
+    """Render an error for a user who may use the pages. `form` has the values of `token_form.html`."""
     reply = await handle_ganger_error(request, error)  # logs errors of the server
     values = (
-        _base_template_values(request, None)
-        | {"title": "This page cannot be shown"}
+        await run_in_threadpool(_header_values_of_error, request)
+        | {"title": "This page cannot be shown", **form}
         | await _redacted_error_values(request, error)
     )
     page = html_response("error.html", values, code=reply.status_code)
     page.headers.update({name: value for name, value in reply.headers.items() if name == "retry-after"})
     return page
+
+
+def _header_values_of_error(request: Request) -> dict[str, object]:
+    """Return the tabs of the other pages, at the moment of the request if that is valid. It can block."""
+    clusters = request.app.state.clusters
+    served = clusters.get_if_open(request.scope.get(CLUSTER_KEY, clusters.default))
+    if served is None:  # an error must not wait for a cluster to open
+        return _base_template_values(request, None)
+    at, may_read_events = None, False
+    with suppress(GangerError):  # the page already has an error, which is often this one
+        may_read_events = user_access_of(request).has_right(_READ_EVENTS)
+        if wanted := request.query_params.get(SHOWN) or request.query_params.get("at"):
+            parse_moment(served.cluster, wanted)
+            at = wanted
+    tabs = _tab_values(served.cluster, served.cluster.state) | {"may_read_events": may_read_events}
+    return _base_template_values(request, at) | tabs
 
 
 async def _redacted_error_values(request: Request, error: GangerError) -> dict[str, object]:

@@ -3,15 +3,18 @@
 from typing import Annotated, Final
 
 from fastapi import Query, Request
-from fastapi.responses import Response
+from fastapi.responses import RedirectResponse, Response
 from msgspec.structs import replace
 from pydantic import BaseModel, Field
 
 from ganger.api.pages.frame import At, PageFrame, page_router
+from ganger.api.pages.links import ROOT, Links
 from ganger.api.pages.paging import paginate
 from ganger.api.served_cluster import ExistingCluster
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import copy_of_state_as_of
+from ganger.domain.kube.phrase import QUEUE_KINDS
+from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.quota.listing import FEW_JOBS, QuotaQueue, queues_with_tree_depth
 from ganger.quota.tree import build_quota_listing, filter_listing
 
@@ -55,6 +58,17 @@ def quota(request: Request, served: ExistingCluster, query: Annotated[_Query, Qu
         ],
         pages=pages,
     )
+
+
+def redirect_to_queue(request: Request) -> Response | None:
+    """Lead from the page of a queue as an object to its part of *Quota*; None for any other page.
+
+    The first needs cluster-wide rights. The second shows tenants their own queues, and no others.
+    """
+    match request.scope["path"].removeprefix(ROOT).split("/"):
+        case ["", word, name] if (kind := find_recorded_kind(word)) and kind.name in QUEUE_KINDS:
+            return RedirectResponse(Links(request, request.query_params.get("at")).to("/quota", queue=name))
+    return None
 
 
 def _paginate_users_and_waiters(queue: QuotaQueue, query: _Query) -> tuple[bool, list[object]]:

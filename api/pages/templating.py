@@ -47,6 +47,7 @@ _HEADERS = {
 
 
 _WORD = re.compile(r"^[^A-Z]+|[A-Z]+[^A-Z]*")
+_POD_EVENT = re.compile(r"Pod([A-Z][a-z]+)")
 
 
 def _format_amount(quantity: str, resource: str) -> str:
@@ -84,7 +85,11 @@ def _link_positions(context: Context, sentence: str, lists: Sequence[Sequence[in
 
 
 def _event_summary_text(entry: HistoryEntry) -> str:
-    return f"{entry.type} in another namespace" if entry.summary == HIDDEN else entry.summary_with_writer
+    if entry.summary != HIDDEN:
+        return entry.summary_with_writer
+    if about_pod := _POD_EVENT.fullmatch(entry.type):
+        return f"a Pod in another namespace was {about_pod[1].lower()}"
+    return "an object in another namespace changed"
 
 
 def _other_findings(shown: Explanation) -> list[tuple[str, ShownFinding]]:

@@ -375,7 +375,7 @@ def test_redaction_hides_foreign_names_but_not_amounts_or_own_names(api: Api) ->
     assert "delete a Job in another namespace" in str(shown["wouldHelp"])
     page = Page(api.client.get("/ui/namespaces/default/podgroups/train", headers=READER).text)
     assert "a job in another namespace 6 cpu running since" in page.text
-    assert "PodBound in another namespace" in api.client.get("/ui/nodes/n1", headers=READER).text
+    assert "a Pod in another namespace was bound" in api.client.get("/ui/nodes/n1", headers=READER).text
 
 
 @pytest.mark.slow

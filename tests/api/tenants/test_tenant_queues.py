@@ -233,3 +233,18 @@ def test_a_history_does_not_name_the_job_for_which_kueue_preempted(api, tmp_path
         assert "zzurgent" in api.client.get(url, headers=ADMIN).text, url
         assert "in another namespace" in api.client.get(url, headers=READER).text, url
     assert _leaks(api, urls) == {}
+
+
+def test_page_of_a_queue_shows_a_tenant_only_its_own_queue(api, tmp_path):
+    past = _serve(api, tmp_path, "lab", _kueue_objects(1), _kueue_objects(2))
+    own = api.client.get(f"/ui/clusterqueues/ourqueue?at={past}", headers=READER, follow_redirects=True)
+    assert (own.status_code, own.url.params["at"]) == (200, str(past))
+    assert "ourqueue" in own.text
+    assert MARKER.findall(own.text) == []
+    other, absent = (
+        api.client.get(f"/ui/clusterqueues/{name}", headers=READER, follow_redirects=True)
+        for name in ("zzqueue", "zzabsent")
+    )
+    assert other.status_code == 404
+    assert other.text.replace("zzqueue", "zzabsent") == absent.text
+    assert "History" in api.client.get("/ui/clusterqueues/zzqueue", headers=ADMIN).text
