@@ -227,14 +227,15 @@ def _headline_job_figures(rows: Sequence[_JobListRow], *, is_partial: bool) -> I
 
 def _unstarted_job_row(job: UnstartedJob, now: int) -> _JobListRow:
     age = None if job.waiting_since is None else now - parse_rfc3339(job.waiting_since)
+    in_use, waiting = job.gpus_in_use or 0, job.waiting_gpus or 0
     return _JobListRow(
         job.job,
         age,
-        job.exact_gpus or 0,
+        max(job.exact_gpus or 0, in_use + waiting),  # a Pod that terminates requests no GPUs, but has some
         job.findings[0],
         job.outlook,
-        gpus_in_use=job.gpus_in_use or 0,
-        waiting_gpus=job.waiting_gpus or 0,
+        gpus_in_use=in_use,
+        waiting_gpus=waiting,
     )
 
 

@@ -20,6 +20,7 @@ from ganger.api.pages.stages import build_stage_row, css_tone_of
 from ganger.changes import wording as operation_words
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.wording import HIDDEN, count_noun, format_positions
+from ganger.domain.objects import TERMINAL_PHASES
 from ganger.history.history import HistoryEntry
 from ganger.interpreting.findings.cause_titles import cause_title
 from ganger.interpreting.findings.shown import ShownFinding
@@ -92,6 +93,13 @@ def _event_summary_text(entry: HistoryEntry) -> str:
     return "an object in another namespace changed"
 
 
+def _state_in_heading(shown: Explanation) -> str:
+    """Return the verdict, unless the object has ended: that it was scheduled is then no news."""
+    if shown.placed and shown.phase in TERMINAL_PHASES:
+        return str(shown.phase)
+    return "Failed" if shown.placed and shown.is_failed_group else shown.verdict.value
+
+
 def _other_findings(shown: Explanation) -> list[tuple[str, ShownFinding]]:
     others = answer.secondary_findings(shown)
     return [(label, each) for label, each in others if answer.could_change_answer(each, shown)]
@@ -132,6 +140,7 @@ _environment.filters |= {
     "warnings_beside": answer.warnings_not_yet_shown,
     "result": answer.describe_remedy_test_result,
     "stages": build_stage_row,
+    "state": _state_in_heading,
     "subject": _subject_title,
     "page": paginate,
     "time": _time_element,

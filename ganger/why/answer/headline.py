@@ -219,6 +219,8 @@ def _describe_object_state(answer: Brief) -> str:
     """Return the words after the name of a Pod or group, such as `is Scheduled, but not running`."""
     if answer.is_terminating:
         return "is terminating"
+    if isinstance(answer, Explanation) and answer.placed and answer.phase == "Failed":
+        return _HAS_FAILED
     state = f"is {answer.verdict.value}"
     if answer.verdict is VerdictKind.DELETED and findings_to_show(answer):
         return f"{state}, and could not start"

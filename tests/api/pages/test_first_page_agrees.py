@@ -12,15 +12,16 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from ganger.api.clusters import Clusters
+from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.domain.kube.wording import format_gpus
 from ganger.text.ages import format_duration
-from support.objects.build import Manifest, node, pod
+from support.objects.build import Manifest, group, node, pod
 from support.objects.job_objects import owned
 from support.objects.mixed_gpus import WAYS, job_with, node_objects
 from support.pages.html_pages import Page
 from support.questions.creating import CREATED, thing
-from support.running.api_world import GANGER_V1, application
+from support.running.api_world import GANGER_V1, Api, application
 from support.running.observed import Change, added, observed, refused
 from support.suite.rounds import rounds
 
@@ -158,3 +159,27 @@ def test_cron_job_waits_from_the_creation_of_its_job() -> None:
     objects = [*node_objects("whole"), cron_job, owned(job, cron_job), _created_after(4, node("last"))]
     with _serving(added(*objects)) as client:
         assert " 4h is the longest wait" in Page(client.get("/ui").text).text
+
+
+def test_gpus_of_a_gang_that_is_being_preempted_add_up(api: Api) -> None:
+    cluster = api.served.requests.cluster
+    members = [pod(f"low-{number}", gpu=4, group="low") for number in range(3)]
+    cluster.apply([*(node(f"n{number}", gpu=4) for number in range(3)), group("low", min_count=3), *members])
+    api.settle()
+    cluster.delete([(POD, "default/low-0"), (POD, "default/low-1")], grace=600)
+    assert " 12 (12 in use, 0 waiting) " in Page(api.client.get("/ui").text).text
+
+
+@pytest.mark.parametrize(
+    ("phase", "heading", "lead"),
+    [
+        ("Failed", "Failed", "Has failed:"),
+        ("Succeeded", "Succeeded", "it finished (Succeeded)"),
+        ("Running", "Scheduled", "Scheduled:"),
+    ],
+)
+def test_pod_that_has_ended_is_headed_by_its_phase(phase: str, heading: str, lead: str) -> None:
+    with _serving(added(*node_objects("whole"), *job_with("whole", "train", 2, phase, "Running"))) as client:
+        html = client.get("/ui/namespaces/team/pods/train-0").text
+    assert Page(re.search(r"<h1>.*</h1>", html)[0]).text.endswith(f" · {heading}")
+    assert lead in Page(re.search(r'<p class="verdict">.*?</p>', html, re.DOTALL)[0]).text
