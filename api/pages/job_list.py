@@ -60,6 +60,9 @@ class _JobListRow(NamedTuple):
     gpus_in_use: float = 0
     waiting_gpus: float = 0
 
+    def after(self, length_us: int) -> _JobListRow:
+        return self if self.age is None else self._replace(age=self.age + length_us)
+
     @property
     def is_idle(self) -> bool:
         return self.outlook is Outlook.IDLE
@@ -139,7 +142,9 @@ class JobListPage:
     def _job_list_values(self) -> dict[str, object]:
         """Return the template values of `job_list.html`. The totals ignore the filter by cause."""
         query = self._query
-        jobs, every, usage = self._find_or_diagnose_jobs()
+        jobs, checked, usage = self._find_or_diagnose_jobs()
+        since_check = max(self._page.moment.now - parse_rfc3339(jobs.at.time), 0)
+        every = [row.after(since_check) for row in checked]
         unstarted = [row for row in every if row.cause]
         running = [row for row in every if not row.cause]
         self._nothing_waits = not (any(row.waits for row in unstarted) or jobs.unchecked)

@@ -81,6 +81,13 @@ def test_page_of_an_unchanged_log_shows_the_time_of_its_check(checks: Checks) ->
     assert "data-behind" not in html
 
 
+def test_waits_grow_while_a_diagnosis_is_reused(checks: Checks) -> None:
+    checks.load("/ui")
+    checks.pass_time(41 * SECOND)
+    assert " 42s is the longest wait" in Page(checks.load("/ui")).text
+    assert checks.count == 1
+
+
 def test_page_of_a_changed_log_says_what_it_lacks_until_it_is_checked_again(checks: Checks) -> None:
     checks.load("/ui")
     checks.add_job("newcomer")

@@ -12,7 +12,8 @@ import { hostOfParts, morph, morphParts } from "./morph.js";
 const ANSWER_PAUSE = { leastMs: 400, mostMs: 2000 }; // it doubles while events keep coming
 const PARTS_PAUSE_MS = 2000;
 const RETRY_MS = 2000;
-const QUIET_MS = 30_000; // an answer also changes without an event: ages grow, and a recorder can die
+// A page also changes without an event: ages grow, a recorder can die, and the user can lose a right.
+const QUIET = { leastMs: 3000, mostMs: 30_000 }; // it triples while the log stays quiet
 const SLOW_MS = 3000; // a page that waits longer for an update does not call itself live
 const PARTS_OF_VERDICT = "[slot=headline], [slot=help]";
 
@@ -27,16 +28,17 @@ class Unavailable extends Error {}
 
 async function follow(stream) {
   let pauseMs = ANSWER_PAUSE.leastMs;
+  let quietMs = QUIET.leastMs;
   for (;;) {
     try {
       const began = performance.now();
-      const mayHaveEvents = stream ? await nextEvent(stream) : true;
+      const mayHaveEvents = stream ? await nextEvent(stream, quietMs) : true;
+      quietMs = mayHaveEvents ? QUIET.leastMs : Math.min(3 * quietMs, QUIET.mostMs);
       const isBusy = stream && performance.now() - began < pauseMs;
       pauseMs = isBusy ? Math.min(2 * pauseMs, ANSWER_PAUSE.mostMs) : ANSWER_PAUSE.leastMs;
       await visible();
-      const followed = stream;
       stream = await updateAnswer();
-      if (mayHaveEvents || stream !== followed || verdictOf(document) !== verdictOfParts) followWithParts();
+      followWithParts();
       await sleep(pauseMs);
     } catch (error) {
       if (!(error instanceof Unavailable)) throw error;
@@ -50,9 +52,9 @@ async function follow(stream) {
 
 /**
  * Wait for an event, or until the tab is hidden: a browser has only six connections to a server.
- * Returns false if the log has stayed quiet.
+ * Returns false if the log has stayed quiet for `quietMs`.
  */
-function nextEvent(stream) {
+function nextEvent(stream, quietMs) {
   if (document.hidden) return Promise.resolve(true);
   const source = new EventSource(stream);
   const listening = new AbortController();
@@ -64,7 +66,7 @@ function nextEvent(stream) {
     source.onmessage = () => resolve(true);
     source.onerror = () => reject(new Unavailable());
     document.addEventListener("visibilitychange", () => resolve(true), { signal: listening.signal });
-    setTimeout(resolve, QUIET_MS, false);
+    setTimeout(resolve, quietMs, false);
   }).finally(() => {
     source.close();
     listening.abort();

@@ -24,6 +24,7 @@ from support.commands.serving import TIMEOUT_S, serving
 from support.objects.build import group, node, pod
 from support.running.api_world import Api
 from support.running.record_writing import NODE, listed_pod, seen
+from support.running.tokens import bearer, write_tokens
 
 GANG = "/namespaces/default/podgroups/g"
 
@@ -166,6 +167,24 @@ def test_home_page_updates_live_and_preserves_its_namespace_filter(page: Page, c
     expect(page.locator("#running tbody a")).to_have_text(["g"])
     expect(page.locator("#waiting")).to_have_count(0)
     expect(page.locator(".overview")).to_contain_text("job is running")
+
+
+@pytest.mark.slow
+def test_home_page_of_a_quiet_log_follows_the_clock_and_the_rights(page: Page, tmp_path: Path) -> None:
+    admin = {"namespaces": ["*"], "write": True}
+    tokens = write_tokens(tmp_path, root=admin, ada={"namespaces": ["red", "blue"]})
+    with serving(tmp_path, "--no-worker", "--auth", str(tokens)) as server:
+        server.client.headers.update(bearer("root"))
+        for name in ("red", "blue"):
+            server.post(f"/api/v1/namespaces/{name}/pods", pod(f"{name}-job", namespace=name))
+        page.set_extra_http_headers(bearer("ada"))
+        page.goto(f"{server.url}/ui")
+        expect(page.locator("#waiting tbody a")).to_have_count(2)
+        age = page.locator("[data-of=age]").first
+        expect(age).not_to_have_text(age.inner_text())
+        write_tokens(tmp_path, root=admin, ada={"namespaces": ["red"]})
+        expect(page.locator("#waiting tbody a")).to_have_text(["red-job"])
+        assert "blue" not in page.content()
 
 
 @pytest.mark.slow

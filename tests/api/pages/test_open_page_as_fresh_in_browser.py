@@ -191,9 +191,8 @@ def cluster(tmp_path: Path, url: str) -> Iterator[Cluster]:
 
 
 def _shown(page: Page) -> list[str]:
-    """Times and ages differ between two loads, and a story has other words for a wait's first second."""
-    lines = [CLOCK.sub("TIME", line) for line in page.evaluate(SHOWN)]
-    return [line.replace("began to wait", "has waited at least TIME") for line in lines]
+    """Times and ages differ between two loads."""
+    return [CLOCK.sub("TIME", line) for line in page.evaluate(SHOWN)]
 
 
 def _difference(page: Page, fresh: Page, world: Simulated | Recorded) -> str:
