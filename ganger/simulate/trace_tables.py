@@ -43,6 +43,7 @@ _YEAR_LAST: Final = re.compile(
     r"(?P<first>\d\d?)(?P<mark>[-/])(?P<second>\d\d?)(?P=mark)(?P<year>\d{4})(?!\d)"
 )
 """Without dots, `01/03/2026` is in January or in March, depending on the country."""
+_REST_OF_DATE: Final = r'[-+\d:.,TZUC "\r]{0,40}'
 _HOUR: Final = re.compile(r"\A,?[ T]+(\d\d?)[:.](\d\d)(?:[:.](\d\d))?")
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 DAY_S: Final = 86_400
@@ -213,7 +214,9 @@ class TraceTable:
         )
         rest = self.first_lines[self.header_line - 1 :]
         self.date_orders: set[str] = set()
-        in_a_cell = re.compile(rf'(?:^|{re.escape(self.separator)})"? ?{_YEAR_LAST.pattern}')
+        # Only a cell that is a date shows the order: a note can quote a date from elsewhere.
+        edge = re.escape(self.separator)
+        in_a_cell = re.compile(rf'(?:^|{edge}) {{0,20}}"?{_YEAR_LAST.pattern}(?={_REST_OF_DATE}(?:{edge}|$))')
         if any(map(in_a_cell.search, rest)):  # the last line may be the only one that shows the order
             lines, ahead = tee(lines)
             self.date_orders = _date_orders(chain.from_iterable(map(in_a_cell.finditer, chain(rest, ahead))))

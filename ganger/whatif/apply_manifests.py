@@ -209,7 +209,7 @@ def _with_pod_level_defaults(state: State, pod: dict[str, Any]) -> dict[str, Any
     return {**pod, "spec": {**pod["spec"], "resources": created["spec"]["resources"]}}
 
 
-def is_new_check(kind: Kind, change: Change) -> bool:
+def is_new_check(kind: Kind, change: str) -> bool:
     """Return whether this creates an AdmissionCheck. A fork has no controller that would activate it."""
     return kind == ADMISSION_CHECK.kind and change == "created"
 

@@ -54,6 +54,19 @@ def test_a_date_of_unknown_order_is_refused(tmp_path, times, reason):
         read(tmp_path, times)
 
 
+def test_only_a_cell_that_is_a_date_shows_the_order(tmp_path):
+
+    jobs = tmp_path / "jobs.csv"
+    jobs.write_text("job,submit_s,duration_s,gpu,note\na,01/03/2026 08:00,600,8,12/25/2025 freeze\n")
+    with pytest.raises(BadTrace, match="no other date shows which"):
+        read_trace(jobs)
+
+    jobs.write_text(
+        "job, submit_s, duration_s, gpu\na,  01/03/2026 08:00,600,8\nb,  13/03/2026 08:00,600,8\n"
+    )
+    assert read_trace(jobs).start_s == datetime(2026, 3, 1, 8, tzinfo=UTC).timestamp()
+
+
 def test_trace_with_fractional_gpu_requests_gets_a_note(tmp_path):
     (note,) = read(tmp_path, ["0", "1"], gpu="0.5").notes
     assert "2 jobs have a fraction of a GPU" in note

@@ -5,6 +5,8 @@ import json
 import pytest
 
 from ganger.domain.errors import BadRequest
+from ganger.interpreting.workloads.queues.kueue.rules import kueue_object_faults
+from ganger.interpreting.workloads.validation.manifest_faults import without_pruned_nulls
 from ganger.plan.load import CannotPlan
 from ganger.plan.queues.queue_files import _QueueFile
 from ganger.testing.manifests import GPU
@@ -55,6 +57,18 @@ def test_null_limit_of_a_built_in_kind_is_0(submit, ganger):
         with pytest.raises(BadRequest, match=refusal):
             submit(cluster_of(), manifest)
     assert refusal in ganger("apply", objects=[made])[2]
+
+
+def test_a_custom_resource_whose_group_ends_like_those_of_kubernetes_loses_its_nulls():
+    made = thing("sparkoperator.k8s.io/v1beta2", "SparkApplication", "s", {"driver": {"cores": None}})
+    assert without_pruned_nulls(made)["spec"] == {"driver": {}}
+
+
+def test_a_flavor_may_have_the_empty_strings_that_mean_a_default():
+    toleration = {"key": "gpu", "operator": "", "effect": ""}
+    flavor = thing("kueue.x-k8s.io/v1beta2", "ResourceFlavor", "any", {"tolerations": [toleration]})
+    flavor["metadata"]["namespace"] = ""
+    assert kueue_object_faults(flavor) == []
 
 
 def test_apply_has_the_rules_of_operators(ganger):

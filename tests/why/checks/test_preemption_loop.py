@@ -45,11 +45,11 @@ def false_condition(name, reason, message, at):
     return true_condition(name, reason, message, at) | {"status": "False"}
 
 
-def cluster(*, ahead=5, times=40, preemptor="train", is_back=True, last=NOW, was_evicted=False):
+def cluster(*, ahead=5, times=40, preemptor="train", is_back=True, last=NOW, was_evicted=False, evicted=NOW):
     """Return a cohort with 4 cpu, which Job guest borrows and Job train owns. An older job needs `ahead`."""
     why = f"Preempted to accommodate a workload (UID: uid-job-{preemptor}, JobUID: x) due to reclamation"
     steps = ("Evicted", "Preempted")
-    stops = [true_condition(each, "Preempted", why, NOW) for each in steps]
+    stops = [true_condition(each, "Preempted", why, evicted) for each in steps]
     if is_back:
         stops = [false_condition(each, "QuotaReserved", f"Previously: {why}", last) for each in steps]
     assigned = {"name": "main", "count": 1, "flavors": {"cpu": "any"}, "resourceUsage": {"cpu": "4"}}
@@ -117,6 +117,7 @@ def test_without_a_job_ahead_the_remedy_keeps_the_victims_out():
         pytest.param({"preemptor": "other"}, id="preempted for another job"),
         pytest.param({"times": 1, "is_back": False}, id="the first preemption"),
         pytest.param({"is_back": False, "last": "2026-01-01T00:11:00Z"}, id="the repeats ended long ago"),
+        pytest.param({"is_back": False, "evicted": WAITS_SINCE}, id="Events repeat for one preemption"),
         pytest.param({"was_evicted": True}, id="the job had quota in between"),
     ],
 )

@@ -53,6 +53,11 @@ _UNKNOWN: Final = "unknown field: check its spelling and its indentation"
 _RESOURCE_PATH: Final = re.compile(r"\.(?:limits?|requests?|resources?(?:PerNode)?)[.\[]", re.IGNORECASE)
 _GATED_FIELDS: Final = re.compile(r"(volumeMounts\[\d+\]\.bindMountOptions|spec\.defaultNetwork)$")
 """Fields behind the gates VolumeBindMountOptions and PodDefaultNetwork, which the structs do not have."""
+_GROUPS_OF_KUBERNETES: Final = frozenset(
+    """admissionregistration apiextensions apiregistration certificates coordination discovery events
+    flowcontrol.apiserver networking node rbac.authorization resource scheduling storage""".split()
+)
+"""The built-in API groups that end with `.k8s.io`, without that suffix."""
 _BUILT_IN: Final[Mapping[str, tuple[type[Object], Callable[[Any], Faults]]]] = {
     "CronJob.batch": (batch.CronJob, cron_job_faults),
     "DaemonSet.apps": (apps.DaemonSet, replica_or_daemon_set_faults),
@@ -133,9 +138,9 @@ def without_pruned_nulls(value: Any, *, is_custom: bool = False) -> Any:
 
 
 def _is_custom_resource(manifest: Mapping[str, Any]) -> bool:
-    """Return whether a CRD defines the kind. Kubernetes' own groups have no dot, or end with `.k8s.io`."""
+    """Return whether a CRD defines the kind. Its group has a dot, and can end with `.k8s.io`, too."""
     group = str(manifest.get("apiVersion")).rpartition("/")[0]
-    return "." in group and not group.endswith(".k8s.io")
+    return "." in group and group.removesuffix(".k8s.io") not in _GROUPS_OF_KUBERNETES
 
 
 def describe_possible_mistakes(manifest: Mapping[str, Any], readers: _Readers) -> Iterator[str]:

@@ -303,7 +303,9 @@ def _with_silent_node(case: Case, finding: Finding, quote: Quoted, stop: Stop | 
     if first is None:
         return finding
     at, pod = first
-    clause = ("the node of ", pod, f" was reported as not ready at {rfc3339(at)}")
+    clause: Phrase = ("the node of ", pod, f" was reported as not ready at {rfc3339(at)}")
+    if at > quote.since:
+        clause = (*clause, ", which Kubernetes does up to a minute after a node falls silent")
     finding = replace(finding, clauses=(clause, *finding.clauses))
     if stop is not None or _failed_pods(case) or _last_warning_of_deleted_pod(case):
         return finding

@@ -11,6 +11,7 @@ from ganger.domain.kube.times import rfc3339
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.commands import kubectl_on_object
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Quoted, Remedy, Stage, Topic
+from ganger.interpreting.observing.lasting_conditions import FIRST_DELAY_US
 from ganger.interpreting.workloads.creation.refusals import parse_creation_refusal
 from ganger.interpreting.workloads.jobs.group_requests import describe_failed_join
 from ganger.interpreting.workloads.jobs.job_view import view_of
@@ -94,9 +95,11 @@ def _are_first_pods_running(case: Case, order: CreationOrder | None) -> bool:
 def _are_pods_ready(case: Case) -> bool:
     """Return True if the job has all the Pods that it can have so far, and they run and seem ready."""
     facts = parsed_top_level_job(case)
-    return _are_first_pods_running(case, facts.order if facts else None) and not _has_sign_of_unreadiness(
-        case
-    )
+    if not _are_first_pods_running(case, facts.order if facts else None):
+        return False
+    # A recorder logs that a Pod is not ready only once that has lasted.
+    is_too_early = any(case.now < (pod.started_us or 0) + FIRST_DELAY_US for pod in case.job.pods)
+    return not (is_too_early or _has_sign_of_unreadiness(case))
 
 
 def _has_sign_of_unreadiness(case: Case) -> bool:

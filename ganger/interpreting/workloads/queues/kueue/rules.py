@@ -5,7 +5,7 @@ In a schema, an object is a dict in which "!" marks a required field, a list has
 tuple has the allowed values, and a function gives the faults of a name. `object` is any value.
 """
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, Final
 
 from ganger.domain.errors import FieldError
@@ -43,7 +43,12 @@ _MATCH: Final = {
     "operator!": ("In", "NotIn", "Exists", "DoesNotExist"),
     "values": [str],
 }
-_TOLERATION: Final = {"key": str, "operator": ("Equal", "Exists"), "value": str, "effect": _TAINT_EFFECTS}
+_TOLERATION: Final = {
+    "key": str,
+    "operator": ("Equal", "Exists", ""),
+    "value": str,
+    "effect": (*_TAINT_EFFECTS, ""),
+}
 _CLUSTER_QUEUE_SCHEMA: Final = {
     **_QUOTAS,
     "admissionChecksStrategy": {"admissionChecks!": [{"name!": str, "onFlavors": [_NAME]}]},
@@ -70,7 +75,13 @@ _SPEC_SCHEMAS: Final[Mapping[str, Mapping[str, Any]]] = {
     },
     "Namespace": {"finalizers": [str]},
 }
-_METADATA: Final = {"name!": _NAME, "namespace": names.dns_label_errors, "labels": dict} | dict.fromkeys(
+
+
+def _namespace_errors(name: str) -> Iterable[str]:
+    return names.dns_label_errors(name) if name else ()
+
+
+_METADATA: Final = {"name!": _NAME, "namespace": _namespace_errors, "labels": dict} | dict.fromkeys(
     """annotations creationTimestamp deletionGracePeriodSeconds deletionTimestamp finalizers generateName
     generation managedFields ownerReferences resourceVersion selfLink uid""".split(),
     object,

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.phrase import Phrase, Ref
 from ganger.domain.kube.wording import by_count
+from ganger.domain.state.stored_manifests import parse_time_or
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.interpreting.quota.objects import KueueWorkload
@@ -82,19 +83,22 @@ def returning_victims(queued: QueuedWorkload) -> dict[str, int]:
         preempted = condition_of(find_manifest(queued.case.state, KUEUE_WORKLOAD, key), "Preempted")
         if other.finished or sign not in preempted.get("message", ""):
             continue
-        times = _count_recent_preemptions(queued, other, sign, since=0 if is_first_wait else said.since)
+        # An Event can repeat within one preemption. But a readmission changes the victim's condition, too.
+        changed = parse_time_or(preempted.get("lastTransitionTime"), 0)
+        began = range(0 if is_first_wait else said.since, changed)
+        times = _count_recent_preemptions(queued, other, sign, began)
         is_back = is_first_wait and key in needed and queued.kueue_contradicts_model
         if times > 1 or (is_back and preempted.get("status") == "False"):
             victims[key] = times
     return victims
 
 
-def _count_recent_preemptions(queued: QueuedWorkload, victim: KueueWorkload, sign: str, *, since: int) -> int:
-    """Return the count of the victim's Event with `sign`, if that began after `since` and still repeats."""
+def _count_recent_preemptions(queued: QueuedWorkload, victim: KueueWorkload, sign: str, began: range) -> int:
+    """Return the count of the victim's Event with `sign`, if its first time is in `began`, and it repeats."""
     counts = [0]
     for stored in stored_events(queued.case.state, victim.namespace, victim.uid):
         said = quote_stored_event(stored)
-        if sign in said.message and said.since >= since and is_recent_warning(queued.case, said):
+        if sign in said.message and said.since in began and is_recent_warning(queued.case, said):
             counts.append(stored.get("count", 1))
     return max(counts)
 
