@@ -10,10 +10,15 @@ from ganger.api.errors import bad_value_error
 from ganger.api.pages.formatting import format_url_time
 from ganger.api.pages.links import link_to_requested_page
 from ganger.api.served_cluster import get_existing_cluster
+from ganger.api.url_parameters import parse_moment
 from ganger.history.selection import parse_time_field
 from ganger.history.timeline import DAY
-from ganger.history.times.moments import is_relative_time
-from ganger.history.times.written_times import is_age_or_written_time, is_now, is_time_without_day
+from ganger.history.times.moments import is_relative_time, parse_age_us
+from ganger.history.times.written_times import (
+    is_age_or_written_time,
+    is_now,
+    is_time_without_day,
+)
 from ganger.worker.cluster_view import ClusterView
 
 TIME_PARAMETERS: Final = ("at", "since", "from", "until", "to")
@@ -39,10 +44,25 @@ async def redirect_to_exact_times(request: Request) -> Response | None:
     if not typed and shown is None:
         return None
     cluster = (await get_existing_cluster(request)).cluster
-    for name, text in typed.items():
-        moment = shown if name == "at" else query.get("at")  # `at` comes first, so it is exact by now
-        query[name] = await run_in_threadpool(exact_time, cluster, name, text, moment)
-    return RedirectResponse(link_to_requested_page(request, query))
+    exact = await run_in_threadpool(_with_exact_times, cluster, query, typed, shown)
+    return RedirectResponse(link_to_requested_page(request, exact))
+
+
+def _with_exact_times(
+    cluster: ClusterView, query: dict[str, str], typed: dict[str, str], shown: str | None
+) -> dict[str, str]:
+    exact = dict(query)
+    if "at" in typed:
+        exact["at"] = exact_time(cluster, "at", typed["at"], shown)
+    at = exact.get("at")
+    if at and shown:
+        parse_moment(cluster, at)  # after the redirect, its error could no longer lead back to `shown`
+    for name in sorted(typed.keys() - {"at"}, key=lambda name: (name not in _ENDS, name)):
+        end = None if name in _ENDS else exact.get("until") or exact.get("to")
+        exact[name] = exact_time(cluster, name, typed[name], end or at)  # it also refuses too great an age
+        if at and (age := parse_age_us(typed[name].strip())):
+            exact[name] = format_url_time(max(parse_time_field(cluster, "at", at) - age, 0))
+    return exact
 
 
 def exact_time(cluster: ClusterView, field: str, typed: str, moment: str | None) -> str:

@@ -85,7 +85,8 @@ def find(request: Request, served: ExistingCluster, text: SearchText = "", at: A
         if position := _find_creation_within_minute(cluster, subject, now):
             return RedirectResponse(links.of(subject, at=position))
     if len(clusters) == 1 and not results:
-        return RedirectResponse(first_page_of_cluster(clusters[0], moment))
+        own_moment = at if clusters[0] == cluster.log.stream else None
+        return RedirectResponse(first_page_of_cluster(clusters[0], moment or own_moment))
     if _is_moment(name) and not (results or clusters):
         return RedirectResponse(links.to(at=name))
     if moment is not None:

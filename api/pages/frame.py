@@ -87,8 +87,10 @@ class PageRoute(PastStateRoute):
         answer = super().get_route_handler()
 
         async def answer_at_exact_times(request: Request) -> Response:
+            if redirect := await redirect_to_exact_times(request):
+                return redirect
             try:
-                return await redirect_to_exact_times(request) or await answer(request)
+                return await answer(request)
             except (NotFound, Expired) as error:
                 at = request.query_params.get("at")
                 if at and "name" in request.path_params and not isinstance(error, WrongPath):

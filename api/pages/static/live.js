@@ -14,6 +14,7 @@ const PARTS_PAUSE_MS = 2000;
 const RETRY_MS = 2000;
 // A page also changes without an event: ages grow, a recorder can die, and the user can lose a right.
 const QUIET = { leastMs: 3000, mostMs: 30_000 }; // it triples while the log stays quiet
+const QUIET_REST_FACTOR = 10; // the server does not pace a quiet log, and a part may need a long search
 const SLOW_MS = 3000; // a page that waits longer for an update does not call itself live
 const PARTS_OF_VERDICT = "[slot=headline], [slot=help]";
 
@@ -22,6 +23,7 @@ let slowLoads = 0;
 let arePartsStale = false;
 let loadsParts = false;
 let verdictOfParts;
+let partsRestUntil = 0;
 
 /** The server did not answer, or answered with an error. */
 class Unavailable extends Error {}
@@ -38,7 +40,8 @@ async function follow(stream) {
       pauseMs = isBusy ? Math.min(2 * pauseMs, ANSWER_PAUSE.mostMs) : ANSWER_PAUSE.leastMs;
       await visible();
       stream = await updateAnswer();
-      followWithParts();
+      const haveRested = performance.now() >= partsRestUntil;
+      if (mayHaveEvents || haveRested || verdictOfParts === null) followWithParts();
       await sleep(pauseMs);
     } catch (error) {
       if (!(error instanceof Unavailable)) throw error;
@@ -107,7 +110,9 @@ async function followWithParts() {
 }
 
 async function updateParts() {
+  const began = performance.now();
   const fresh = await load();
+  partsRestUntil = performance.now() + QUIET_REST_FACTOR * (performance.now() - began);
   arePartsStale ||= isBehind(fresh);
   verdictOfParts = verdictOf(fresh);
   morphParts(document, fresh);
@@ -134,7 +139,7 @@ function isBehind(page) {
 /** Returns the page, or the page of an error that a user would get as well. */
 async function load(headers = {}) {
   const { status, text } = await whileUpdating(request(headers));
-  if (status === 401) await new Promise(() => location.reload()); // to sign in
+  if (status === 401 || status === 403) await new Promise(() => location.reload()); // to sign in
   const page = new DOMParser().parseFromString(text, "text/html");
   if (status === 429 || status >= 500 || !page.querySelector("header ~ main")) throw new Unavailable();
   return page;

@@ -146,12 +146,17 @@ def _time_at_position(cluster: ClusterView, position: int) -> int:
     return cluster.log.head_before_start().at if stored is None else stored.at
 
 
-def _parse_age_or_time(cluster: ClusterView, text: str) -> int:
-    text = text.strip()
+def parse_age_us(text: str) -> int | None:
+    """Parse an age such as `2h` or `2 hours ago`; None for any other text."""
     seconds = parse_seconds_ago(text)
     age = AGE.fullmatch(text if seconds is None else f"{seconds}s")
-    if age is not None:
-        return max(clock_time(cluster) - _age_match_to_us(age), 0)
+    return None if age is None else _age_match_to_us(age)
+
+
+def _parse_age_or_time(cluster: ClusterView, text: str) -> int:
+    text = text.strip()
+    if (age := parse_age_us(text)) is not None:
+        return max(clock_time(cluster) - age, 0)
     exact = human_time_to_rfc3339(cluster, text) or text
     try:
         return parse_rfc3339(exact)

@@ -129,6 +129,34 @@ def test_go_to_understands_what_people_type(week, typed, exact):
 
 
 @pytest.mark.parametrize(
+    ("typed", "since"),
+    [
+        ({"at": "2026-01-06T09:00:00Z", "since": "2h"}, "2026-01-06T07:00:00Z"),
+        ({"at": "2026-01-06T09:00:00Z", "since": "10:00"}, "2026-01-05T10:00:00Z"),
+        ({"at": "2026-01-06T09:00:00Z", "since": "10:00", "until": "12:00"}, "2026-01-06T10:00:00Z"),
+        ({"until": "2026-01-06T12:00:00Z", "since": "10:00"}, "2026-01-06T10:00:00Z"),
+    ],
+)
+def test_the_start_of_a_period_is_read_from_its_end_or_from_the_page(week, typed, since):
+    reply = week.client.get("/ui/report", params=typed)
+    assert query_of(reply.url)["since"] == since
+
+
+@pytest.mark.parametrize("typed", ["9999", "2020-01-01 10:00"])
+def test_a_time_outside_the_log_leads_back_to_the_moment_of_the_form(week, typed):
+    reply = week.client.get("/ui/nodes", params={"at": typed, "shown": "2"})
+    assert (reply.status_code, Controls(reply.text).links["Changes"]) == (410, "/ui/changes?at=2")
+
+
+def test_a_form_of_a_longer_log_gets_an_error_page(week):
+    assert week.client.get("/ui/nodes/n1", params={"at": "10:00", "shown": "9999"}).status_code == 410
+
+
+def test_the_name_of_the_own_cluster_keeps_the_moment(week):
+    assert query_of(week.client.get("/ui/find", params={"object": "default", "at": "3"}).url) == {"at": "3"}
+
+
+@pytest.mark.parametrize(
     ("typed", "query"),
     [
         ("g- 2 hours ago", {"object": "g-", "at": "2026-01-08T10:00:00Z"}),
