@@ -39,6 +39,7 @@ _NOISE: Final[Mapping[object, tuple[str, ...]]] = {
     "conditions": ("lastHeartbeatTime", "lastTransitionTime", "message", "reason"),
     "pool": ("generation",),
     "taints": ("timeAdded",),
+    "webhooks": ("rules",),  # the digest shows their edits, and older recorders kept no rules
 }
 """The fields that are not compared, by the name of their map or list."""
 
