@@ -222,7 +222,8 @@ def test_a_note_names_a_further_cause_that_only_the_log_has(ganger):
 
 def test_apply_makes_pods_only_for_a_job_that_has_none_in_the_file(ganger):
     def workload(kind, name):
-        spec = {"replicas": 1, "template": {"spec": pod("")["spec"]}}
+        template = {"metadata": {"labels": {"app": name}}, "spec": pod("")["spec"]}
+        spec = {"replicas": 1, "selector": {"matchLabels": {"app": name}}, "template": template}
         metadata = {"name": name, "namespace": "default"}
         return {"apiVersion": "apps/v1", "kind": kind, "metadata": metadata, "spec": spec}
 
