@@ -23,7 +23,7 @@ from ganger.domain.kube.kinds import (
     Kind,
 )
 from ganger.interpreting.observing.gangs.gang_members import is_ganger_scheduler
-from ganger.interpreting.workloads.gang_systems.kueue import JOB_UID, Kueue
+from ganger.interpreting.workloads.gang_systems.kueue import OWNER_UID, Kueue
 from ganger.interpreting.workloads.gang_systems.registry import ADAPTERS
 from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.interpreting.workloads.trimming.trimmed_objects import Trimmed, TrimmedOwner, TrimmedPod
@@ -145,7 +145,7 @@ class DependencyReader:
         if reference.name:
             query["fieldSelector"] = f"metadata.name={reference.name}"
         else:
-            query["labelSelector"] = f"{JOB_UID} in ({','.join(reference.owner_uids)})"
+            query["labelSelector"] = f"{OWNER_UID} in ({','.join(reference.owner_uids)})"
         path = Collection(kind, reference.namespace if kind.namespaced else None).path
         page = self._client.get_and_decode(path, _List, query, patience_s=READ_TIMEOUT_S, tries=1)
         return page.items or []

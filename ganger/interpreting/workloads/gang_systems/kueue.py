@@ -36,7 +36,7 @@ WORKLOAD_NAME = "kueue.x-k8s.io/workload"
 GROUP_NAME = "kueue.x-k8s.io/pod-group-name"
 GROUP_SIZE = "kueue.x-k8s.io/pod-group-total-count"
 MANAGED = "kueue.x-k8s.io/managed"
-JOB_UID = "kueue.x-k8s.io/job-uid"
+OWNER_UID = "kueue.x-k8s.io/job-uid"
 TIME_EXCEEDED = "DeactivatedDueToMaximumExecutionTimeExceeded"
 MORE_TIME_ADVICE = "submit it again with a higher value of the label kueue.x-k8s.io/max-exec-time-seconds"
 

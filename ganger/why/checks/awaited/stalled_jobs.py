@@ -42,7 +42,7 @@ from ganger.why.checks.common.program_logs import KUEUE, check_program_runs_reme
 from ganger.why.checks.registry import checks_of
 from ganger.why.checks.started import enough_pods_run, is_pod_running
 from ganger.worker.object_views import record_of
-lazy from ganger.interpreting.workloads.gang_systems.kueue import JOB_UID
+lazy from ganger.interpreting.workloads.gang_systems.kueue import OWNER_UID
 lazy from ganger.why.case.job_edits import delete_jobs_remedy
 lazy from ganger.why.case.kueue.dead_workloads import DeadWorkload, dead_workloads
 
@@ -132,7 +132,7 @@ def diagnose_orphan_workload(case: Case) -> StalledJob | None:
     if (workload := unfinished_workload(case)) is None or any(map(is_active, case.job.pods)):
         return None
     metadata = (case.get(KUEUE_WORKLOAD, workload.name) or {})["metadata"]
-    if not metadata.get("ownerReferences") and JOB_UID in (metadata.get("labels") or {}):
+    if not metadata.get("ownerReferences") and OWNER_UID in (metadata.get("labels") or {}):
         why: Phrase = (" is left over from an earlier job, and has no owner",)
     elif _is_job_deleted(case):
         why = (" is left over: its owner ", case.ref, " does not exist")
