@@ -90,7 +90,14 @@ def test_the_report_of_the_past_is_what_the_page_showed_then(api, past):
     assert report_of(api, f"by=job&at={at}") == shown
 
 
-@pytest.mark.parametrize(("period", "jobs"), [("until=1h", 2), ("since=30h", 0), ("since=30h&until=1h", 0)])
+@pytest.mark.parametrize(
+    ("period", "jobs"),
+    [
+        ("until=2026-01-03T02:00:00Z", 2),
+        ("since=2026-01-01T21:00:00Z", 0),
+        ("since=2026-01-01T21:00:00Z&until=2026-01-03T02:00:00Z", 0),
+    ],
+)
 def test_a_later_period_adds_nothing_to_the_past(api, past, period, jobs):
     text, answer, _ = report_of(api, f"by=job&at={past[0]}&{period}")
     assert "third" not in text
