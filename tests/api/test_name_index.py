@@ -21,11 +21,13 @@ def _index_after_reading(cluster: Cluster) -> ReadNames:
 
 
 def _bytes_kept_by_an_index(cluster: Cluster) -> int:
-    tracemalloc.start()
+    """Count only what is allocated below this function: the trace also covers all other threads."""
+    tracemalloc.start(25)
     try:
         _kept = _index_after_reading(cluster)
         gc.collect()
-        return tracemalloc.get_traced_memory()[0]
+        own = tracemalloc.take_snapshot().filter_traces([tracemalloc.Filter(True, __file__, all_frames=True)])
+        return sum(trace.size for trace in own.traces)
     finally:
         tracemalloc.stop()
 
@@ -65,10 +67,10 @@ def test_huge_texts_take_little_index_memory_and_displace_no_other_names(
     record = Advising(sqlite_store, *huge, pod("later"), pod("p", namespace="other", labels={"app": "web"}))
     index = _index_after_reading(record.cluster)  # fills the caches of the store
 
-    # The trace covers the whole process, where another thread or a table that grows can only add to it.
+    # A table of the interpreter that happens to grow can only add to the size.
     size = min(_bytes_kept_by_an_index(record.cluster) for _ in range(3))
 
-    assert size < sum(map(len, texts)) / 2
+    assert 0 < size < sum(map(len, texts)) / 2
     assert index.owners_with_message_word(texts[-1].split()[-1]) == ["default"]
     assert (index.owners_using_word("later"), index.owners_using_word("web")) == (
         ["default"],
