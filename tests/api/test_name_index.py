@@ -67,10 +67,9 @@ def test_huge_texts_take_little_index_memory_and_displace_no_other_names(
     record = Advising(sqlite_store, *huge, pod("later"), pod("p", namespace="other", labels={"app": "web"}))
     index = _index_after_reading(record.cluster)  # fills the caches of the store
 
-    # A table of the interpreter that happens to grow can only add to the size.
-    size = min(_bytes_kept_by_an_index(record.cluster) for _ in range(3))
-
-    assert 0 < size < sum(map(len, texts)) / 2
+    # A table of the interpreter that happens to grow can only add to the size, so there are three tries.
+    sizes = (_bytes_kept_by_an_index(record.cluster) for _ in range(3))
+    assert any(0 < size < sum(map(len, texts)) / 2 for size in sizes)
     assert index.owners_with_message_word(texts[-1].split()[-1]) == ["default"]
     assert (index.owners_using_word("later"), index.owners_using_word("web")) == (
         ["default"],
