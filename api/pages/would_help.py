@@ -94,7 +94,7 @@ def remedies_template_values(
     offered_texts = {each.change for each in offered}
     return {
         "answer": answer,
-        "corrects_headline": headline_of(answer).line != headline_of(shown).line,
+        "corrects_headline": headline_of(answer) != headline_of(shown),
         "first": [(each, url_names[each.change]) for each in offered],
         "further": [(each, url_names[each.change]) for each in every if each.change not in offered_texts],
     }
