@@ -29,7 +29,8 @@ TEXT = README.read_text(encoding="utf-8")
 BLOCKS = [re.sub(r"(?m)^    ", "", block) for block in re.findall(r"(?<=\n\n)(?:    .*\n|\n(?=    ))+", TEXT)]
 CLONE, INSTALL, SERVE, STATEFUL = (block for block in BLOCKS if not block.startswith("$ "))
 """CLONE and INSTALL are not run here: test_wheel.py installs a clone, and test_demo.py runs the demo."""
-STORY = re.findall(r"(?m)^\$ ((?:.*\\\n)*.+)\n((?:(?!\$ ).+\n)*)", "\n".join(BLOCKS))
+EXAMPLES = "".join(block for block in BLOCKS if block.startswith("$ "))
+STORY = re.findall(r"(?m)^\$ ((?:.*\\\n)*.+)\n((?:(?!\$ ).*\n)*)", EXAMPLES)
 """Each command that is printed with its output. In an output, `…` stands for one word."""
 
 
@@ -50,7 +51,7 @@ def venv(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactor
 
 def _environment(folder: Path, venv: Path) -> dict[str, str]:
     path = search_path() if venv == Path(sys.prefix) else f"{venv}/bin:{os.environ['PATH']}"
-    return {"HOME": str(folder), "PATH": path, "TZ": "UTC"}
+    return {"HOME": str(folder), "PATH": path, "TZ": "UTC", "COLUMNS": "120"}
 
 
 def run(script: str, folder: Path, venv: Path) -> subprocess.CompletedProcess[str]:
@@ -109,7 +110,8 @@ def test_readme_story_prints_what_it_shows(tmp_path: Path, venv: Path) -> None:
         for command, shown in STORY:
             done = run(f"set -o pipefail\n{command.replace('8470', port)}", tmp_path, venv)
 
-            assert done.returncode == (1 if command.startswith("ganger why ") else 0), done.stderr
+            answers_no = re.match(r"ganger (why|replay \S+ --config) ", command)
+            assert done.returncode == (1 if answers_no else 0), done.stderr
             if "…" in shown:  # the widths of a table's columns vary with what was left out
                 pattern = r"\n".join(" +".join(map(re.escape, line)) for line in _words(shown))
                 assert re.fullmatch(pattern.replace("…", r"\S+") + r"\n", done.stdout), done.stdout
