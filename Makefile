@@ -18,8 +18,7 @@ export PIP_USER := 0
 # The system's Python comes first. Distributions optimize their builds; pyenv's take a fifth longer.
 PYTHON := /usr/bin/python3.15 python3.15 python3 python
 VENV_PYTHON := .venv/bin/python
-# A lock file is complete. Without --no-deps, pip 23.0 looks for the newest release of a package that
-# another package requires with an extra, and fails as soon as that is newer than the locked release.
+# A lock file is complete. With --no-deps, pip resolves nothing, so no new release can break the set-up.
 INSTALL := $(VENV_PYTHON) -m pip install --quiet --no-deps
 PYTEST := $(VENV_PYTHON) -m pytest --numprocesses=auto --dist=worksteal
 COMPILE := .venv/bin/uv pip compile --quiet --upgrade --universal --fork-strategy fewest \

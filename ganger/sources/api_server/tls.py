@@ -1,6 +1,6 @@
 """Builds TLS contexts, which verify the API server and present a client certificate.
 
-Go checks certificates less strictly than Python does since 3.13, and clusters are made for Go: their
+Go checks certificates less strictly than Python does, and clusters are made for Go: their
 certificates often lack an Authority Key Identifier. So what RFC 5280 asks beyond the chain, the name and the
 time is not asked here either, and a trusted certificate need not be that of a root.
 """
