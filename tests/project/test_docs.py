@@ -14,6 +14,7 @@ from ganger.domain.kube.profile import (
     Weights,
 )
 from ganger.domain.nodes.plugins.registry import FILTER_NAMES, SCORES
+from ganger.domain.scheduler_version import RULES as RULES_REVISION
 from ganger.interpreting.admission.admit import IGNORED_IN_POD_SPEC
 from ganger.interpreting.admission.api_types.structs import fields_of
 from ganger.interpreting.admission.rules_by_kind import RULES
@@ -96,10 +97,18 @@ def _anchors(page: Path) -> set[str]:
 
 
 def test_no_docs_page_installs_ganger_from_a_package_index() -> None:
-    """A package with that name in an index is not this project."""
-    install = re.compile(r"(?:pipx?|uv tool) install\s+(?:-\S+\s+)*['\"]?ganger\b")
+    """A package with that name in an index is not this project. `ganger[EXTRA] @ URL` uses no index."""
+    install = re.compile(r"(?:pipx?|uv tool) install\s+(?:-\S+\s+)*['\"]?ganger\b(?!\[\w+] @ )")
     pages = (*REPO.glob("*.md"), *DOCS.rglob("*.md"), *(REPO / "examples").rglob("*.md"))
     assert [page.name for page in pages if install.search(page.read_text(encoding="utf-8"))] == []
+
+
+def test_the_page_on_replays_lists_each_revision_of_the_rules() -> None:
+    section = (
+        (DOCS / "incidents.md").read_text(encoding="utf-8").partition("## The revisions of the rules")[2]
+    )
+    listed = re.findall(r"^\| (\d+) \|", section, flags=re.MULTILINE)
+    assert list(map(int, listed)) == list(range(2, RULES_REVISION + 1))
 
 
 def test_documented_filter_plugins_and_score_weights_match_the_code() -> None:
