@@ -118,8 +118,8 @@ def test_audit_doc_matches_output_of_its_commands_and_its_query(check, tmp_path,
 
 def test_a_gang_of_ones_own_can_be_audited_as_the_audit_doc_says(tmp_path):
     section = AUDIT.read_text().partition("## Audit a gang of your own")[2]
-    manifests, script, *_ = re.findall(r"^```\w+\n(.*?)^```$", section, re.DOTALL | re.MULTILINE)
-    (tmp_path / "mine.yaml").write_text(manifests)
+    script, *_ = re.findall(r"^```\w+\n(.*?)^```$", section, re.DOTALL | re.MULTILINE)
+    (tmp_path / "examples").symlink_to(REPO / "examples")
     environment = {"HOME": str(tmp_path), "PATH": search_path()}
     subprocess.run(["bash", "-ec", script], cwd=tmp_path, env=environment, check=True)
     with serving(tmp_path, "--read-only", store="mine.db") as server:
