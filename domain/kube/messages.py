@@ -206,11 +206,6 @@ def unread_claims_text(resource: str) -> str:
     return f"ganger cannot evaluate the claims of this Pod: it has not read all {resource}"
 
 
-def futile_preemption_text(refusal: str) -> str:
-    """Return the text of rules 4 to 11 for a preemption that is skipped since the binding would fail."""
-    return f"not attempted, since the binding would fail: {refusal}."
-
-
 def no_nodes_available_text(total_nodes: int, counts: Mapping[str, int], prefilter: str | None = None) -> str:
     """Return kube-scheduler's message `0/N nodes are available: ...` for an unschedulable Pod.
 

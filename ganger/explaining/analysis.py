@@ -101,7 +101,7 @@ class Analysis(msgspec.Struct, frozen=True, kw_only=True):
     fit. `lean`: the tree would have started with `siblings: lean`. `proof` is `infeasible` if no placement
     exists, for the reason `proof_by`, else `notFound`; None if nothing was refused. `missed` is a placement
     that exists but that the scheduler did not find. `search_stopped`: the limit ended a search of the
-    attempt, and no proof makes up for that.
+    attempt, and no proof makes up for that. It may not preempt before `paused_until`.
 
     Details need the attempt to be repeated. `not_repeated` says that other rules made it, `plugin_error` that
     a plugin of another package cannot be used. `looks` has per-node results, from detail level 2 on.
@@ -136,6 +136,7 @@ class Analysis(msgspec.Struct, frozen=True, kw_only=True):
     placements: tuple[Placement, ...] = ()
     lean: bool = False
     preemption: Preemption | None = None
+    paused_until: int | None = None
     evicted: Eviction | None = None
     looks: tuple[NodeOverview, ...] = ()
     proof: str | None = None

@@ -6,12 +6,15 @@ from typing import NamedTuple
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from ganger.domain.events import PodEvicted
+from ganger.domain.events import GroupAttempted, PodEvicted
+from ganger.domain.events.decision_events import PreemptionAnswer
 from ganger.domain.kube.times import rfc3339, rfc3339_micro
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.objects import POD_GROUP, Group, Pod
 from ganger.domain.queue.queue import Entity, LastOutcome
+from ganger.domain.scheduling.gpu.preemption_pauses import pause_end
 from ganger.domain.scheduling.policies import policy_of
+from ganger.domain.state.gpu.pauses import preemption_pause
 from ganger.domain.state.pre_bind import bind_deadline_of, find_binding_blocker
 from ganger.domain.state.state import State
 from ganger.explaining.analysis import Analysis
@@ -205,11 +208,20 @@ def with_preemption_and_feasibility(question: Question, analysis: Analysis, enti
         analysis,
         awaited=describe_awaited_victims(question.state, attempt.findings.victims),
         preemption=summarize_preemption(attempt),
+        paused_until=_pause_end_of(attempt.findings, question.state, entity),
         proof=shown.proof,
         proof_by=shown.by,
         missed=shown.missed,
         search_stopped=is_open,
     )
+
+
+def _pause_end_of(attempt: GroupAttempted, state: State, entity: Entity) -> int | None:
+    if attempt.preemption is None or attempt.preemption.answer != PreemptionAnswer.PAUSED.value:
+        return None
+    # The State has the pause of a logged attempt, but not the pause that a trial attempt would begin.
+    pause = preemption_pause(state, entity)
+    return None if pause is None else pause_end(pause, attempt.at)
 
 
 def build_eviction(question: Question, *, whole: bool = True) -> Eviction | None:

@@ -32,21 +32,24 @@ def apply_preemption_pause(
     pause = preemption_pause(state, entity)
     if pause is None or all(_is_ending_anyway(state, pod, pause) for pod in answer.victims):
         return answer
-    if now < pause.until_us:
-        times, until = pause.times, pause.until_us
-    elif pause.victims:
-        times, until = (
-            pause.times + 1,
-            now + min(exponential_backoff(_FIRST_PAUSE_US, pause.times), _LONGEST_PAUSE_US),
-        )
-    else:
+    if (until := pause_end(pause, now)) is None:
         return answer
+    times = pause.times if now < pause.until_us else pause.times + 1
     return PreemptionResult(
         texts.preemption_paused_text(rfc3339(until)),
         PreemptionAnswer.PAUSED,
         nominations=None if times <= _PAUSES_WITH_NOMINATIONS else {},
         pauses_until=until if pause.victims else None,
     )
+
+
+def pause_end(pause: Pause, now: int) -> int | None:
+    """Return until when a job must pause if it wants to evict `now`; None if it may evict."""
+    if now < pause.until_us:
+        return pause.until_us
+    if pause.victims:
+        return now + min(exponential_backoff(_FIRST_PAUSE_US, pause.times), _LONGEST_PAUSE_US)
+    return None
 
 
 def _is_ending_anyway(state: State, victim: Pod, pause: Pause) -> bool:

@@ -22,15 +22,15 @@ from ganger.domain.state.gating import BELOW_MINIMUM, BELOW_TASK_MINIMUM
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import unread_device_kinds
 from ganger.interpreting.describing.figures.causes import CauseKind, Gate
-from ganger.interpreting.describing.setbacks import (
-    parse_claim_refusal,
-    parse_pause_end_from_event,
-    parse_preemption_pause_end,
-)
 from ganger.interpreting.findings.finding import Quoted
 from ganger.interpreting.workloads.jobs.per_state import once_per_state
 from ganger.interpreting.workloads.read_kinds.events import events_about
 from ganger.interpreting.workloads.reporters.binder import is_refused_binding
+from ganger.interpreting.workloads.reporters.ganger_schedule import (
+    parse_claim_refusal,
+    parse_pause_end_from_event,
+    parse_preemption_pause_end,
+)
 from ganger.why.case.pending_pods import PendingPods
 from ganger.why.case.same_cause import causes_in_messages
 lazy from ganger.interpreting.workloads.gang_systems.adapter import GangSystemAdapter

@@ -349,7 +349,11 @@ def test_pod_affinity_among_members_is_reported_as_rack_topology(simulated, size
     [
         (messages.AVOIDED_NODES_MESSAGE, "nodeAvoided"),
         (f"preemption: {messages.preemption_paused_text('2026-01-01T00:02:00Z')}", "preemptionPaused"),
-        (f"preemption: {messages.futile_preemption_text('ResourceClaim a.b/c is odd')}", "wouldNotBind"),
+        (
+            "preemption: not attempted, since the binding would fail: ResourceClaim a.b/c is odd.",
+            "wouldNotBind",
+        ),
+        (messages.unread_claims_text("resourceslices.resource.k8s.io"), "wouldNotBind"),
         (messages.NEEDED_MEMBER, "neededMember"),
         ("waiting for the minTaskMember pods of each task to appear in scheduling queue", "neededMember"),
     ],

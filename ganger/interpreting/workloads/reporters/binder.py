@@ -4,13 +4,13 @@ import re
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from ganger.domain.kube.messages import binding_refused_text
 from ganger.interpreting.findings.finding import Quoted
 
 _FAILED: Final = re.compile(
     r'running (?:Pre)?Bind plugin "([^"\s]+)"|^[Bb]inding rejected|^node "[^"]+" not found'
 )
-_REFUSED: Final = re.compile(binding_refused_text(r"\S+", r"\S+", ""))
+_REFUSED: Final = re.compile(r"binding of Pod \S+ to node \S+ was refused: ")
+"""In a Pod's condition, from a `ganger schedule` of any release."""
 _WEBHOOK: Final = re.compile(r'webhook "([^"\s]+)"')
 _POLICY: Final = re.compile(r"ValidatingAdmissionPolicy '([^'\s]+)'")
 _DENIED: Final = re.compile(r"denied (the )?request|is forbidden")

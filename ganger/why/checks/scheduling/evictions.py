@@ -4,9 +4,9 @@ from collections.abc import Iterator, Sequence
 
 from ganger.domain.events import PodEvicted
 from ganger.domain.kube.messages import PREEMPTED
+from ganger.domain.kube.times import rfc3339
 from ganger.domain.objects import Pod
 from ganger.history.history import newest_event_of
-from ganger.interpreting.describing.setbacks import parse_preemption_pause_end
 from ganger.interpreting.describing.stop_words import describe_kai_action, describe_kai_eviction
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Effect, Finding, Fix, Remedy
@@ -44,12 +44,12 @@ class PausedPreemptionCheck(Check):
     def run(self, case: Case) -> Iterator[Finding]:
         if (unit := case.unit) is None:
             return
-        if (until := _preemption_pause_end(case)) is not None:
+        if (until := case.cached(_preemption_pause_end)) is not None:
             yield _preemption_paused_finding(unit, until, case.cached(pods_that_undid_preemption))
 
 
 def is_preemption_paused(case: Case) -> bool:
-    return _preemption_pause_end(case) is not None
+    return case.cached(_preemption_pause_end) is not None
 
 
 def was_evicted_for_job(case: Case, unit: SchedulingUnit, victim: Pod) -> bool:
@@ -86,27 +86,13 @@ def is_preemption_overdue(case: Case) -> bool:
 
 
 def _preemption_pause_end(case: Case) -> str | None:
-    unit, said = case.unit, case.cached(_preemption_message)
-    if unit is None or not said:
+    unit = case.unit
+    if unit is None or unit.scheduling_state not in (SchedulingState.REFUSED, SchedulingState.FITS):
         return None
-    return (
-        unit.reported.preemption_paused_until
-        if case.state.is_observe_only
-        else parse_preemption_pause_end(said)
-    )
-
-
-def _preemption_message(case: Case) -> str:
-    """Return the message on the job's preemption: from ganger's log, or Pod conditions if it observes."""
-    if (unit := case.unit) is None or unit.scheduling_state not in (
-        SchedulingState.REFUSED,
-        SchedulingState.FITS,
-    ):
-        return ""
     if case.state.is_observe_only:
-        return "\n".join(unit.reported.messages)
-    found = unit.analysis.preemption if unit.scheduling_state is SchedulingState.REFUSED else None
-    return "" if found is None else found.outcome
+        return unit.reported.preemption_paused_until
+    until = unit.analysis.paused_until if unit.scheduling_state is SchedulingState.REFUSED else None
+    return None if until is None else rfc3339(until)
 
 
 def _preemption_paused_finding(unit: SchedulingUnit, until: str, intruders: Sequence[Intruder]) -> Finding:

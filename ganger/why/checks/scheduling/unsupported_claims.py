@@ -18,9 +18,9 @@ from ganger.domain.nodes.plugins.claims.dynamic_resources import (
 from ganger.domain.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import claims_that_can_be_evaluated
-from ganger.interpreting.describing.setbacks import parse_claim_refusal
 from ganger.interpreting.findings.codes import Code
 from ganger.interpreting.findings.finding import Effect, Finding, Fix
+from ganger.interpreting.workloads.reporters.ganger_schedule import parse_claim_refusal
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.pod_faults import untested_remedy
