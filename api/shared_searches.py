@@ -24,8 +24,7 @@ from typing import Final, NamedTuple
 from ganger.api.access import UserAccess
 from ganger.api.errors import ServiceUnavailable, TooManyRequests, internal_error
 from ganger.api.search_turns import LimitedThrottle, Place, Turns
-from ganger.changes.items import Changes
-from ganger.changes.listing import ChangesSearch
+from ganger.changes.listing import ChangesSearch, Draft
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.times import SECOND
 from ganger.store.log_reader import LogReader
@@ -83,7 +82,7 @@ class SharedSearch:
     looked_at: int
     finished_at: int = 0
     step: Step = field(default_factory=Step)
-    answer: Changes | None = None
+    answer: Draft | None = None
     error: GangerError | None = None
     owed_readers: set[str] = field(default_factory=set)
     on_end: set[Callable[[], object]] = field(default_factory=set)
@@ -278,7 +277,7 @@ class SharedSearches:
             self._finish(search, error=ServiceUnavailable(reason))
 
     def _finish(
-        self, search: SharedSearch, *, answer: Changes | None = None, error: GangerError | None = None
+        self, search: SharedSearch, *, answer: Draft | None = None, error: GangerError | None = None
     ) -> None:
         """Keep the first result. A search that was dropped still returns an answer, which is cut short."""
         with self._lock:

@@ -13,6 +13,7 @@ from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
 from pydantic import Field
 
+from ganger.api.pages.controls import CONTROLS
 from ganger.api.pages.frame import At, PageFrame, QuestionPageRoute
 from ganger.api.pages.links import ROOT
 from ganger.api.pages.templating import LATER_MARKER, stream_page_parts
@@ -101,7 +102,7 @@ def decisions(request: Request, served: ExistingCluster, query: Annotated[_Query
         stages=STAGES,
         rows=shown,
         events=_small_events(cluster, shown) if page.may_read_events() else {},
-        notes=list(rejection_notes(cluster, wanted, examiner, is_empty=not has_rejections)),
+        notes=list(rejection_notes(cluster, wanted, examiner, is_empty=not has_rejections, hints=CONTROLS)),
         has_newer=query.before is not None,
         has_older=len(rows) > len(shown),
     )

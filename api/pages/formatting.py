@@ -8,7 +8,6 @@ from typing import Final
 
 from markupsafe import Markup, escape
 
-from ganger.api.pages.controls import with_controls_for_flags
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.times import format_day, needs_year, rfc3339_micro, strip_zero_micros
 from ganger.history.timeline import GPU_CARDS
@@ -65,7 +64,7 @@ def sentence_html(text: str, words_html: Callable[[str], Markup] = wrap_times_in
     """
     return Markup().join(
         Markup("<code>{}</code>").format(each) if index % 2 else words_html(each)
-        for index, each in enumerate(_CODE.split(with_controls_for_flags(text)))
+        for index, each in enumerate(_CODE.split(text))
     )
 
 

@@ -12,6 +12,7 @@ from pydantic import BaseModel, Field
 
 from ganger.api.clusters import AllClusters
 from ganger.api.concurrency_limits import ConcurrencyLimit, run_in_question_slot
+from ganger.api.pages.controls import CONTROLS
 from ganger.api.pages.frame import At, MarkedChange, PageFrame, PageRoute
 from ganger.api.pages.links import ROOT
 from ganger.api.pages.slider import render_timeline_part
@@ -21,6 +22,7 @@ from ganger.api.served_cluster import ExistingCluster, ServedCluster
 from ganger.api.shared_searches import SharedSearches
 from ganger.api.url_parameters import MAX_INT64, parse_time, state_as_of
 from ganger.changes.items import Changes
+from ganger.changes.listing import NoChangeAt
 from ganger.changes.wording import in_listed_order
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.history.timeline import TimeWindow
@@ -75,7 +77,10 @@ class _ChangesPage:
         page, exact = await run_in_question_slot(request, self._read_period)
         patience_s = math.inf if page.chosen.get("check") == "all" else searches.page_patience_s
         asked = exact.model_copy(update={"asked": self._query.asked})
-        answer = await wait_for_changes(request, searches, self._served, asked, patience_s)
+        try:
+            answer = await wait_for_changes(request, searches, self._served, asked, patience_s, CONTROLS)
+        except NoChangeAt as error:
+            raise NoChangeAt(error.position, CONTROLS) from None
         return await run_in_question_slot(request, partial(self._render, page, exact, answer))
 
     def _read_period(self) -> tuple[PageFrame, ChangesQuery]:

@@ -24,6 +24,7 @@ from ganger.changes.listing import ChangesSearch
 from ganger.domain.errors import BadRequest, GangerError
 from ganger.domain.kube.times import parse_rfc3339, rfc3339
 from ganger.history.times.moments import MOMENT_FORMS, as_start_of_period
+from ganger.interpreting.describing.hints import FLAGS, HintWords
 
 _OWN_JOBS_NOTE: Final = "The answer has only the jobs of the namespaces in which you may list Pods."
 _GOES_ON_NOTE: Final = "The server is still searching. Ask again within a minute to get the whole answer."
@@ -72,14 +73,19 @@ async def changes(
     query: Annotated[_QueryWithDeadline, Query()],
 ) -> Response:
     """The changes in a period that stopped a job, or that keep a job or its next run from starting."""
-    answer = await wait_for_changes(request, clusters.searches, served, query, query.deadline)
+    answer = await wait_for_changes(request, clusters.searches, served, query, query.deadline, FLAGS)
     if answer.progress is not None:
         answer = replace(answer, notes=(*answer.notes, _GOES_ON_NOTE))
     return json_reply(answer)
 
 
 async def wait_for_changes(
-    request: Request, searches: SharedSearches, served: ServedCluster, query: ChangesQuery, deadline: float
+    request: Request,
+    searches: SharedSearches,
+    served: ServedCluster,
+    query: ChangesQuery,
+    deadline: float,
+    hints: HintWords,
 ) -> Changes:
     """Return the whole answer, or after `deadline` seconds a partial answer with the search's progress.
 
@@ -87,7 +93,7 @@ async def wait_for_changes(
     Raises BadRequest, Expired, NotFound, TooManyRequests or ServiceUnavailable.
     """
     ends = time.monotonic() + deadline
-    asker = _Asker(request, searches, served, query)
+    asker = _Asker(request, searches, served, query, hints)
     while True:
         found = await run_in_question_slot(request, partial(asker.look, is_last=time.monotonic() >= ends))
         if isinstance(found, Changes):
@@ -105,12 +111,18 @@ class _Asker:
     """The looks of one request at its search. They can block."""
 
     def __init__(
-        self, request: Request, searches: SharedSearches, served: ServedCluster, query: ChangesQuery
+        self,
+        request: Request,
+        searches: SharedSearches,
+        served: ServedCluster,
+        query: ChangesQuery,
+        hints: HintWords,
     ) -> None:
         self._request = request
         self._searches = searches
         self._served = served
         self._query = query
+        self._hints = hints
         self._joined: SharedSearch | None = None
         self._takes_older_answer = False
 
@@ -188,13 +200,13 @@ class _Asker:
             step=step.name, done=step.done, total=step.total, asked=self._question.position
         )
         older = self._searches.owed_search(self._question)
-        answer = work.answer_so_far() if older is None else self._whole_answer(older)
+        answer = work.answer_so_far().worded(self._hints) if older is None else self._whole_answer(older)
         return replace(answer, progress=progress)
 
     def _whole_answer(self, search: SharedSearch) -> Changes:
         """Return the answer of a finished search, which says so if it is older than the question."""
-        answer = search.answer
-        assert answer is not None
+        assert search.answer is not None
+        answer = search.answer.worded(self._hints)
         if search.position >= self._question.position:
             return answer
         end = rfc3339(parse_rfc3339(answer.until.time))

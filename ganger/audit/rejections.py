@@ -35,6 +35,7 @@ from ganger.history.selection import (
 )
 from ganger.history.times.moments import log_start_time
 from ganger.history.times.present import stopped_recorder_notes
+from ganger.interpreting.describing.hints import FLAGS, Hint, HintWords
 from ganger.interpreting.findings.finding import Outlook, Stage
 from ganger.interpreting.workloads.read_scope import is_snapshot_without_history
 from ganger.store.chain import StoredEvent
@@ -51,11 +52,6 @@ LONGEST_SERVER_DEADLINE_S: Final = 50
 
 _MOST_EXAMINED: Final = 16_000
 
-LIST_WAITING_JOBS: Final = "run `ganger why -A --at TIME`"
-WAITING_NOTE: Final = (
-    "A job can wait without a new rejection, for example behind a scheduling gate or another job. "
-    f"To list all jobs that were waiting at a time, {LIST_WAITING_JOBS}."
-)
 SNAPSHOT_NOTE: Final = (
     "This source has only the last rejection of each gang, with the time at which the cluster was read. "
     "To keep all rejections, run `ganger record`."
@@ -318,7 +314,12 @@ def _redact_reasons(rejection: LoggedRejection, redact: Callable[[str], str]) ->
 
 
 def rejection_notes(
-    cluster: ClusterView, wanted: RejectionFilter, examiner: Examiner | None, *, is_empty: bool
+    cluster: ClusterView,
+    wanted: RejectionFilter,
+    examiner: Examiner | None,
+    *,
+    is_empty: bool,
+    hints: HintWords = FLAGS,
 ) -> Iterator[str]:
     """Yield sentences about what an answer leaves out, after its rejections were read."""
     period = parse_period(cluster, wanted)
@@ -346,7 +347,10 @@ def rejection_notes(
     if wanted.reason and is_empty:
         yield "The reason must be a whole text, such as `Insufficient cpu`. Count by reason to see all texts."
     if is_empty and not (wanted.reason or wanted.cause):
-        yield WAITING_NOTE
+        yield (
+            "A job can wait without a new rejection, for example behind a scheduling gate or another job. "
+            f"To list all jobs that were waiting at a time, {hints[Hint.LIST_WAITING_JOBS]}."
+        )
 
 
 def _other_namespaces(cluster: ClusterView, wanted: RejectionFilter) -> list[str]:

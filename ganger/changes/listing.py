@@ -15,7 +15,6 @@ from msgspec.structs import replace
 
 from ganger.audit.kept_results import KeptResults
 from ganger.changes.deleted_jobs import deleted_jobs
-from ganger.changes.hints import LIST_CHANGES
 from ganger.changes.items import MINOR_HARMS, Changes, HurtJob, JobHarm, ListedOperation
 from ganger.changes.period import (
     ExaminedPeriod,
@@ -39,6 +38,7 @@ from ganger.domain.kube.times import rfc3339_micro
 from ganger.history.recent_versions import WEEK_US
 from ganger.history.times.moments import Moment, log_start_time
 from ganger.interpreting.describing.figures.references import LogMoment
+from ganger.interpreting.describing.hints import FLAGS, Hint, HintWords, Note, word_note
 from ganger.interpreting.findings.changes import Action, Change, Operation
 from ganger.interpreting.findings.headline import main_detail_of
 from ganger.report.projection import ProjectionStopped, build_projection, estimate_projection_cost
@@ -125,7 +125,26 @@ def list_changes(
     """
     ends = math.inf if deadline is None else time.monotonic() + deadline
     search = ChangesSearch(cluster, since, until, position=position, with_harmless=with_harmless, sees=sees)
-    return search.run(lambda: unwanted() or time.monotonic() >= ends, on_progress)
+    return search.run(lambda: unwanted() or time.monotonic() >= ends, on_progress).worded(FLAGS)
+
+
+class Draft(NamedTuple):
+    """An answer whose notes about single jobs are not worded yet, since pages and programs share a search."""
+
+    changes: Changes
+    job_notes: Sequence[Note]
+
+    def worded(self, hints: HintWords) -> Changes:
+        notes = (word_note(each, hints) for each in self.job_notes)
+        return replace(self.changes, notes=(*notes, *self.changes.notes))
+
+
+class NoChangeAt(NotFound):
+    """No operation that the reader may see has a change at the position."""
+
+    def __init__(self, position: int, hints: HintWords = FLAGS) -> None:
+        super().__init__(f"there is no change at position {position}; {hints[Hint.LIST_CHANGES]}")
+        self.position = position
 
 
 class _Found(NamedTuple):
@@ -170,7 +189,7 @@ class ChangesSearch:
     def has_skipped_damage(self) -> bool:
         return bool(self._skipped)
 
-    def run(self, is_late: Callable[[], bool], on_progress: OnProgress) -> Changes:
+    def run(self, is_late: Callable[[], bool], on_progress: OnProgress) -> Draft:
         """Search until `is_late` returns True. `on_progress` is never called while a lock is held."""
         search = HarmSearch(self._sees, is_late, on_progress)
         with skipping_damage(), keeping_skips_in(self._skipped):
@@ -183,7 +202,7 @@ class ChangesSearch:
             search.was_cut_short = any(search.unexamined()) and search.is_late()
             return self._answer(found, search)
 
-    def answer_so_far(self) -> Changes:
+    def answer_so_far(self) -> Draft:
         """Return the victims that were found so far, without remedies. Nothing counts as harmless yet."""
         search = HarmSearch(self._sees, lambda: True, lambda what, done, total: None)
         search.was_cut_short = True
@@ -204,10 +223,11 @@ class ChangesSearch:
         before = _moment_before_operation(self._end, self._position, operations)
         return period_until(self._end, self._since or before)
 
-    def _answer(self, found: _Found, search: HarmSearch) -> Changes:
-        if self._position is None:
-            return _all_operations(found, search, with_harmless=self._with_harmless)
-        return _one_operation(found, self._position, search)
+    def _answer(self, found: _Found, search: HarmSearch) -> Draft:
+        if self._position is not None:
+            return Draft(_one_operation(found, self._position, search), search.notes(lists_all=True))
+        changes = _all_operations(found, search, with_harmless=self._with_harmless)
+        return Draft(changes, search.notes(lists_all=self._with_harmless))
 
 
 def _all_operations(found: _Found, search: HarmSearch, *, with_harmless: bool) -> Changes:
@@ -218,9 +238,7 @@ def _all_operations(found: _Found, search: HarmSearch, *, with_harmless: bool) -
     listed = [each for each in in_period if each.victims or with_harmless]
     earlier = [each for each in visible if each.is_blamed() and not each.is_in(period)]
     return replace(
-        _build_answer(
-            period, [_render_account(each, search) for each in listed], search, all_notes=with_harmless
-        ),
+        _build_answer(period, [_render_account(each, search) for each in listed], search),
         other_operations=len(in_period) - len(listed),
         untested_operations=sum(not (each.victims or each.is_tested(search)) for each in in_period),
         possibly_hurt=tuple(_render_victim(each, search) for each in _possibly_hurt(victims)),
@@ -267,7 +285,7 @@ def _one_operation(found: _Found, position: int, search: HarmSearch) -> Changes:
         if _has_change_at(each.operation, position) and _is_visible(each.operation, search)
     ]
     if not accounts and not search.is_late():
-        raise NotFound(f"there is no change at position {position}; {LIST_CHANGES}")
+        raise NoChangeAt(position)
     suspecting = (each for each in victims if position in {one.position for one in each.suspects.changes})
     return replace(
         _build_answer(period, [_render_account(each, search, in_full=True) for each in accounts], search),
@@ -420,11 +438,7 @@ def _is_visible(operation: Operation, search: HarmSearch) -> bool:
 
 
 def _build_answer(
-    period: ExaminedPeriod,
-    operations: Sequence[ListedOperation],
-    search: HarmSearch,
-    *,
-    all_notes: bool = True,
+    period: ExaminedPeriod, operations: Sequence[ListedOperation], search: HarmSearch
 ) -> Changes:
     log = period.end.cluster.log
     start = Moment(log.position_before_start(), min(log_start_time(log) or 0, period.end.now))
@@ -436,7 +450,7 @@ def _build_answer(
         operations=tuple(operations),
         is_cut_short=search.was_cut_short,
         unexamined=(*search.unexamined(), *unrecorded_parts(period)),
-        notes=(*search.notes(lists_all=all_notes), *notes_on(period)),
+        notes=tuple(notes_on(period)),
         progress=None,
     )
 

@@ -6,7 +6,6 @@ from contextlib import contextmanager
 from typing import Final, NamedTuple
 
 from ganger.audit.periods.job_needs import JobNeeds
-from ganger.changes.hints import LIST_NOTES, SET_END
 from ganger.changes.items import JobHarm
 from ganger.counterfactuals.search_budget import BudgetExhausted, SearchBudget
 from ganger.domain.events import NotWatched
@@ -16,6 +15,7 @@ from ganger.domain.kube.times import LATEST
 from ganger.domain.kube.wording import first_few
 from ganger.domain.objects import Group, Pod
 from ganger.history.times.moments import Moment
+from ganger.interpreting.describing.hints import Hint, Note
 from ganger.interpreting.findings.changes import Blame, Change, Operation
 from ganger.interpreting.findings.finding import Remedy
 from ganger.why.case.case import Case
@@ -138,28 +138,26 @@ class HarmSearch:
             yield f"A change that affected {first_few(list(jobs))} may be missing: {reason}."
         yield from self.sentences
 
-    def notes(self, *, lists_all: bool) -> list[str]:
+    def notes(self, *, lists_all: bool) -> list[Note]:
         """Return the notes about single jobs. Unless `lists_all`, more than two are only counted."""
         notes = list(self._notes_on_jobs())
         if lists_all or len(notes) <= _MOST_NOTES:
             return notes
-        return [f"Some jobs were not fully tested. {LIST_NOTES} the {len(notes)} notes on them."]
+        return [("Some jobs were not fully tested. ", Hint.LIST_NOTES, f" the {len(notes)} notes on them.")]
 
-    def _notes_on_jobs(self) -> Iterator[str]:
-        yield from dict.fromkeys(self.admission_doubts.values())
+    def _notes_on_jobs(self) -> Iterator[Note]:
+        yield from ((doubt,) for doubt in dict.fromkeys(self.admission_doubts.values()))
         if self.unrepeated_preemptions:
             jobs = first_few(list(self.unrepeated_preemptions))
-            yield f"ganger could not reproduce a preemption of {jobs}, so it did not look for its cause."
+            yield (f"ganger could not reproduce a preemption of {jobs}, so it did not look for its cause.",)
         if self.ended_waits:
             jobs = first_few(list(self.ended_waits))
-            yield (
-                f"ganger did not test whether a change caused the earlier waits of {jobs}. "
-                f"To test that, {SET_END} to a time at which the job was waiting."
-            )
+            untested = f"ganger did not test whether a change caused the earlier waits of {jobs}."
+            yield (f"{untested} To test that, ", Hint.SET_END, " to a time at which the job was waiting.")
         undecided = [each.job.key for each in self.undecided]
         if undecided:
             jobs = first_few(undecided)
-            yield f"ganger cannot tell whether {jobs} can start. For details, run `ganger why`."
+            yield (f"ganger cannot tell whether {jobs} can start. For details, run `ganger why`.",)
         if earlier := [each.job.key for each in self.undecided_earlier if each.job.key not in undecided]:
             jobs = first_few(list(dict.fromkeys(earlier)))
-            yield f"ganger cannot tell whether {jobs} could start earlier in the period."
+            yield (f"ganger cannot tell whether {jobs} could start earlier in the period.",)

@@ -301,6 +301,21 @@ def test_page_shows_the_progress_and_then_the_answer_with_its_time(api, held, pa
     assert len(held.threads) == 1
 
 
+def test_page_and_route_share_a_search_and_each_gets_its_own_hints(api, held, monkeypatch):
+    find_victims = listing._find_victims
+
+    def find_and_leave_a_wait_untested(period, operations, search, past):
+        search.ended_waits["lab/whole"] = None
+        return find_victims(period, operations, search, past)
+
+    monkeypatch.setattr(listing, "_find_victims", find_and_leave_a_wait_untested)
+    start(api, held)
+    held.finish()
+    assert "To test that, set --until to a time" in ask(api, deadline=30)["notes"][0]
+    assert "To test that, set “until” to a time" in Page(api.client.get("/ui/changes").text).text
+    assert len(held.threads) == 1
+
+
 @pytest.mark.slow
 def test_browser_follows_the_search_in_place(api, held, chromium):
     def serve(route):

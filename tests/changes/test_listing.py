@@ -9,6 +9,7 @@ from ganger.domain.events import NotWatched
 from ganger.domain.kube.times import SECOND
 from ganger.exporting.retention import prune
 from ganger.history.times.moments import Moment
+from ganger.interpreting.describing.hints import FLAGS
 from ganger.testing.manifests import node, pod
 from ganger.why.doors import changes as door
 from support.commands.cli_world import Ganger
@@ -102,8 +103,10 @@ def test_deadline_is_never_taken_for_no_harm(record):
 def test_answer_so_far_has_the_victims_found_and_calls_nothing_harmless(record, is_about_one):
     asked = {"position": record.loss if is_about_one else None, "with_harmless": True}
     search = ChangesSearch(record.cluster, **asked)
-    partial = [search.answer_so_far()]
-    whole = search.run(lambda: False, lambda *_: partial.append(search.answer_so_far()))
+    partial = [search.answer_so_far().worded(FLAGS)]
+    whole = search.run(lambda: False, lambda *_: partial.append(search.answer_so_far().worded(FLAGS))).worded(
+        FLAGS
+    )
 
     assert whole == list_changes(record.cluster, **asked)
     assert partial[0].operations == ()

@@ -9,8 +9,10 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
+from ganger.api.pages.controls import CONTROLS
 from ganger.api.pages.formatting import sentence_html
-from ganger.changes import hints
+from ganger.api.tenants.texts import ErrorTextRedactor
+from ganger.interpreting.describing.hints import FLAGS, Hint
 from support.objects.build import group, node, pod
 from support.pages.html_pages import Page
 from support.pages.served_examples import CLUSTERS, SAVED, serve_incident, serve_saved
@@ -98,10 +100,11 @@ def test_command_in_a_remedy_is_shown_as_code(api: Api) -> None:
     assert "/podgroups/*" in _assert_words_of_pages(api, "/ui")
 
 
-@pytest.mark.parametrize("hint", [value for name, value in vars(hints).items() if name.isupper()])
-def test_each_hint_of_changes_has_words_for_the_page(hint: str) -> None:
-    assert FLAG_WITH_CONTROL.search(hint)
-    assert not FLAG_WITH_CONTROL.search(sentence_html(hint))
+@pytest.mark.parametrize("hint", Hint)
+def test_each_hint_has_words_for_the_page(hint: Hint) -> None:
+    assert FLAG_WITH_CONTROL.search(FLAGS[hint])
+    assert not FLAG_WITH_CONTROL.search(CONTROLS[hint])
+    assert ErrorTextRedactor(lambda _: False, ())(CONTROLS[hint]) == CONTROLS[hint]  # as a tenant gets them
 
 
 @pytest.mark.parametrize(
