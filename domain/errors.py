@@ -23,6 +23,8 @@ class FieldError:
     reason: str
     message: str
     field: str
+    detail: str = ""
+    """The rule that an invalid value or a forbidden field breaks. `message` ends with it."""
 
     def __str__(self) -> str:
         return f"{self.field}: {self.message}"

@@ -144,4 +144,4 @@ def test_train_job_needs_a_name_that_job_set_accepts(submit, ganger, name, nodes
     code, _, err = ganger("apply", objects=[runtime(), made])
     assert (code, rule in err) == (2 if rule else 0, True)
     _, out, _ = ganger("why", f"trainjob/{name}", "-o", "json", objects=cluster_of(runtime(), made))
-    assert ("controller.objectRefused" in out) == bool(rule)
+    assert ("controller.objectRefused" in out) == ("its name must " in out) == bool(rule)

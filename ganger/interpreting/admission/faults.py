@@ -38,7 +38,7 @@ def required(path: str, detail: str = "") -> FieldError:
 
 
 def invalid(path: str, value: Any, detail: str) -> FieldError:
-    return FieldError("FieldValueInvalid", f"Invalid value: {_format_value(value)}: {detail}", path)
+    return FieldError("FieldValueInvalid", f"Invalid value: {_format_value(value)}: {detail}", path, detail)
 
 
 def immutable(path: str) -> FieldError:
@@ -47,7 +47,7 @@ def immutable(path: str) -> FieldError:
 
 
 def forbidden(path: str, detail: str) -> FieldError:
-    return FieldError("FieldValueForbidden", f"Forbidden: {detail}", path)
+    return FieldError("FieldValueForbidden", f"Forbidden: {detail}", path, detail)
 
 
 def duplicate(path: str, value: Any) -> FieldError:

@@ -207,7 +207,7 @@ def _find_declared_fields_of_kind(kind: str, readers: _Readers) -> Fields | None
 
 
 def _is_unknown_field(fault: FieldError) -> bool:
-    return str(fault).endswith(_UNKNOWN)
+    return fault.detail == _UNKNOWN
 
 
 def _is_misplaced_limit_or_request(manifest: Mapping[str, Any], fault: FieldError) -> bool:

@@ -96,8 +96,7 @@ def _refused_custom_resources(case: Case) -> Iterator[Finding]:
             continue
         kind, fault = refused.manifest["kind"], refused.error.causes[0]
         if fault.field == "metadata.name":
-            rule = fault.message.rpartition('": ')[2]  # without the name itself
-            summary = f"its name {rule}"
+            summary = f"its name {fault.detail}"
             clause = f"its {kind} gets the same name, and the webhook of {kind} rejects that"
             remedy: Phrase = ("submit ", part.ref, " under another name")
         else:
