@@ -48,7 +48,7 @@ def find_amount(amounts: Sequence[tuple[str, Amount]], resource: str) -> Amount 
 
 
 def resource_in_insufficient_text(text: str) -> str | None:
-    """The inverse of `insufficient_text`; None for another text."""
+    """The inverse of `insufficient_text`, for the reasons in a log; None for another text."""
     names = (text.removeprefix("Insufficient "), PODS)
     return next((name for name in names if insufficient_text(name) == text), None)
 

@@ -82,7 +82,7 @@ def domain_noun(key: str) -> str:
 
 
 def _describe_domain_refusal(each: PlacementFinding) -> str:
-    if not each.resource:
+    if not each.resource:  # the log has only kube-scheduler's text for other filters
         return each.reason.replace("node(s) ", "whose nodes ", 1)
     if int(each.free) < int(each.asked):
         return insufficient_text(each.resource)
