@@ -99,7 +99,7 @@ class WaitHours(JsonFields, msgspec.Struct, frozen=True, gc=False):
     """The sum of all waits, by their parts."""
 
     queue: float
-    """The hours from the creation of the jobs until they were admitted or resumed."""
+    """The hours from the creation of the jobs until a queue admitted them. A suspension is no wait."""
     scheduling: float
     """The hours from then until the Pods that the jobs need had nodes."""
     startup: float
