@@ -57,7 +57,7 @@ pull-hangs:
   - guest: true
     job: {container: {image: "127.0.0.1:5002/trainer:v9"}}
     until: [Event Pulling, ContainerCreating]
-    says: [is pulling an image]
+    says: [is still pulling an image]
 
 configmap-of-variables:
   - job: {container: {envFrom: [{configMapRef: {name: hparams}}]}}
