@@ -17,7 +17,6 @@ from ganger.api.app import create_app
 from ganger.api.clusters import Clusters
 from ganger.api.served_cluster import ExistingCluster
 from ganger.domain.kube.kinds import NODE
-from ganger.history.history import stored_events_of
 from ganger.store.engine import Store
 from ganger.store.log import EventLog
 from ganger.store.log_reader import LogReader
@@ -100,7 +99,7 @@ def _with_model(clusters: Clusters) -> FastAPI:
 
     @app.get("/history", response_model_exclude_unset=True)
     def history(served: ExistingCluster) -> ModelledPage:
-        events = list(stored_events_of(served.cluster.log, NODE, SUBJECT, limit=PAGE + 1))
+        events = list(served.cluster.log.history(f"{NODE.name}/{SUBJECT}", limit=PAGE + 1))
         items = [
             {"hash": event.hash.hex(), "event": msgspec.json.decode(event.line)} for event in events[:PAGE]
         ]

@@ -290,11 +290,6 @@ def _has_prepared_snapshots(store: Store) -> bool:
         return bool(schema_revision.streams_with_prepared_snapshots(connection))
 
 
-def schema_versions(location: str) -> SchemaVersions:
-    """Return the store's schema revision and the required one, without upgrading. Raises StoreError."""
-    return SchemaVersions(store_version(location).revision, schema_revision.REVISION)
-
-
 def store_version(location: str) -> StoreVersion:
     """Return the schema and the requirements, also of a store that is too new. Raises StoreError."""
     with closing(Store(location, create=False, read_only=True)) as store:

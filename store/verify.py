@@ -28,7 +28,7 @@ Faults = Generator[CorruptLog]
 _REPORT_EVERY: Final = 10_000
 
 
-def verify_log(log: LogReader, *, deep: bool = False, progress: Progress | None = None) -> LogHead:
+def verify_log(log: LogReader, *, deep: bool = False) -> LogHead:
     """Verify the log as `find_damage` does, and return its head. Raises CorruptLog at the first damage.
 
     `deep` also checks that the index by subject has exactly the subjects of the lines.
@@ -37,7 +37,7 @@ def verify_log(log: LogReader, *, deep: bool = False, progress: Progress | None 
         index = SubjectIndexChecker(now)
         on_event = index.expect_subjects_of if deep else ignore_event
         try:
-            _raise_first(find_damage(now, on_event=on_event, progress=progress))
+            _raise_first(find_damage(now, on_event=on_event))
         except StoreDamaged as error:
             raise _unreadable_event_error(log, error) from error
         if deep and (damage := index.find_damage()):
@@ -50,10 +50,10 @@ def verify_log_start(log: LogReader) -> None:
     _raise_first(_find_damage_of_start(log, ignore_event))
 
 
-def verify_events_after(log: LogReader, position: int, progress: Progress | None = None) -> None:
+def verify_events_after(log: LogReader, position: int) -> None:
     """Verify the events after `position`, and the head. Raises CorruptLog."""
     with log.consistent_view() as now:
-        _raise_first(_find_damage_of_events(now, position, None, ignore_event, progress))
+        _raise_first(_find_damage_of_events(now, position, None, ignore_event, None))
 
 
 def ignore_event(_: Envelope) -> None:

@@ -199,10 +199,10 @@ def requested_moment(
     return None
 
 
-def parse_resource_version(text: str, field: str = "resourceVersion") -> int:
+def parse_resource_version(text: str) -> int:
     """Parse a resourceVersion as a log position. Raises BadRequest if it is not a number."""
     if not (text.isascii() and text.isdecimal()) or len(text) > len(str(MAX_POSITION)):
-        raise bad_value_error(field, text, "must be a position of the event log")
+        raise bad_value_error("resourceVersion", text, "must be a position of the event log")
     return int(text)
 
 

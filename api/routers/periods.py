@@ -189,7 +189,7 @@ def _read_page(request: Request, served: ServedCluster, query: PeriodQuery) -> P
     if not query.cursor:
         period = parse_period(cluster, EventSelection(since=query.since, until=query.until))
         require_unpruned(cluster.log, query.after, period_after=period.after)
-    page, place, _ = read_periods(served, wanted, after, query.limit, may_be_behind=bool(query.cursor))
+    page, place = read_periods(served, wanted, after, query.limit, may_be_behind=bool(query.cursor))
     if cluster.log.position_before_start() != begins:  # a prune has overtaken the read
         return _read_page(request, served, query)
     return replace(page, cursor=cursor_of_place(cluster.log, place, begins=begins))

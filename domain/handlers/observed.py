@@ -160,7 +160,7 @@ def _apply_verdict_observed(state: State, verdict: ev.VerdictObserved, position:
         return  # where ganger decides, only its own attempts count
     entity.attempts = max(entity.attempts, verdict.attempts)
     if entity.gate is None:
-        _record_external_refusal(state, entity, verdict, position)
+        _record_external_refusal(state, entity, position)
 
 
 def _set_observed_condition(state: State, pod: Pod, kind: str, condition: StatusCondition) -> None:
@@ -173,9 +173,7 @@ def _set_observed_condition(state: State, pod: Pod, kind: str, condition: Status
             pod.disruption = condition
 
 
-def _record_external_refusal(
-    state: State, entity: Entity, verdict: ev.VerdictObserved, position: int
-) -> None:
+def _record_external_refusal(state: State, entity: Entity, position: int) -> None:
     """Record another scheduler's "unschedulable" verdict as a failed attempt of the queued entity."""
     asks = refused_request_of(state, entity)
     entity.snapshot = position

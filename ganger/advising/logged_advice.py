@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator
 from heapq import merge
-from itertools import islice
 
 from ganger.domain.events import ALL_ADVICE, Advised
 from ganger.domain.events.upcasters import EVENT_READER
@@ -28,12 +27,10 @@ def last_advice(
     return next((decode_advice(stored) for stored in events if stored.type == ADVISED), None)
 
 
-def newest_decisions(
-    cluster: ClusterView, *, after: int = 0, until: int | None, limit: int | None = None
-) -> Iterator[StoredEvent]:
+def newest_decisions(cluster: ClusterView, *, after: int = 0, until: int | None) -> Iterator[StoredEvent]:
     """Yield ganger's scheduling attempts, plus its advice in an observed cluster, newest first."""
-    attempts = cluster.log.events_of_type(ATTEMPT, after=after, until=until, limit=limit, newest_first=True)
+    attempts = cluster.log.events_of_type(ATTEMPT, after=after, until=until, newest_first=True)
     if not cluster.is_observed:
         return attempts
-    advice = cluster.log.history(ALL_ADVICE, after=after, until=until, limit=limit, newest_first=True)
-    return islice(merge(attempts, advice, key=lambda each: -each.position), limit)
+    advice = cluster.log.history(ALL_ADVICE, after=after, until=until, newest_first=True)
+    return merge(attempts, advice, key=lambda each: -each.position)

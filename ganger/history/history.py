@@ -9,7 +9,7 @@ their members, of which there can be thousands. `stored_events_of` adds the atte
 import heapq
 from collections.abc import Callable, Iterable, Iterator
 from functools import cache, partial
-from itertools import groupby, islice
+from itertools import groupby
 from typing import NamedTuple
 
 import msgspec
@@ -219,20 +219,14 @@ def _member_reason_suffix(log: LogReader, stored: StoredEvent, verdict: VerdictO
 
 
 def stored_events_of(
-    log: LogReader,
-    kind: Kind,
-    key: str,
-    *,
-    after: int = 0,
-    until: int | None = None,
-    limit: int | None = None,
+    log: LogReader, kind: Kind, key: str, *, after: int = 0, until: int | None = None
 ) -> Iterator[StoredEvent]:
-    """Return up to `limit` raw log events of an object, after position `after` and up to `until`."""
+    """Return the raw log events of an object, after position `after` and up to `until`."""
     subject = f"{kind.name}/{key}"
     if kind in (POD_GROUP, COMPOSITE_POD_GROUP):
-        return islice(_group_events_and_root_attempts(log, subject, after=after, until=until), limit)
+        return _group_events_and_root_attempts(log, subject, after=after, until=until)
     if kind is not POD:
-        return log.history(subject, after=after, until=until, limit=limit)
+        return log.history(subject, after=after, until=until)
     # A member takes part in the attempts of its group while it is pending. That can have begun before
     # `after`, so its events are read from the start.
     pod_events = list(log.history(subject, until=until))
@@ -242,7 +236,7 @@ def stored_events_of(
         for attempt in _group_attempts_while_pending(log, wait, after=after, until=until)
     )
     own_events = (event for event in pod_events if event.position > after)
-    return islice(heapq.merge(own_events, attempts), limit)  # stored events sort by their position
+    return heapq.merge(own_events, attempts)  # stored events sort by their position
 
 
 class _PendingPeriod(NamedTuple):

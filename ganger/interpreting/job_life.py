@@ -97,11 +97,9 @@ class JobLifecycle(msgspec.Struct, array_like=True, gc=False):
         return WaitDurations(admitted - self.created, bound - admitted, stop - bound)
 
 
-def job_state_of(needs: int, on_nodes: int, running: int, *, is_gated: bool = False) -> JobState:
+def job_state_of(needs: int, on_nodes: int, running: int) -> JobState:
     """Derive an unfinished job's state from its needed, bound and running Pods, counting succeeded ones."""
     needs = max(needs, 1)
-    if is_gated and on_nodes < needs:
-        return JobState.QUEUED
     return (
         JobState.RUNNING
         if running >= needs

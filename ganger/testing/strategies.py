@@ -221,7 +221,7 @@ _ACTIONS: tuple[st.SearchStrategy[Action], ...] = (
         ChangeField, st.just("Pod"), _POD_KEYS, st.just("phase"), st.sampled_from(["Failed", "Succeeded"])
     ),
 )
-_WAITS = st.builds(
+WAITS = st.builds(
     Wait, st.sampled_from([0, 0, 1, 400, 1000, 2500, 60_000]), st.sampled_from([0, 1, 1, 2, 50])
 )
 _SOME_ACTIONS = st.one_of(*_ACTIONS)
@@ -295,11 +295,6 @@ def any_actions() -> st.SearchStrategy[Action]:
     return _ANY_ACTIONS
 
 
-def wait_steps() -> st.SearchStrategy[Wait]:
-    """Return a strategy for steps that advance the clock by up to a minute, and run some cycles."""
-    return _WAITS
-
-
 def memory_clusters(
     *, min_size: int = 0, max_size: int = 40, asked: st.SearchStrategy[Action] = _ANY_ACTIONS
 ) -> st.SearchStrategy[MemoryCluster]:
@@ -310,7 +305,7 @@ def memory_clusters(
     return st.builds(
         _cluster_after_steps,
         st.lists(_NODE_MANIFESTS, max_size=4, unique_by=key_of),
-        st.lists(st.one_of(asked, asked, _WAITS), min_size=min_size, max_size=max_size),
+        st.lists(st.one_of(asked, asked, WAITS), min_size=min_size, max_size=max_size),
     )
 
 

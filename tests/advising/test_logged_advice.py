@@ -12,4 +12,4 @@ def test_newest_decisions_of_a_scheduler_are_its_latest_attempt_events(store):
         world.settle()
     every = list(world.log.events_of_type(ATTEMPT, newest_first=True))
     assert len(every) == 3
-    assert list(newest_decisions(world.cluster, until=None, limit=2)) == every[:2]
+    assert list(newest_decisions(world.cluster, until=None)) == every

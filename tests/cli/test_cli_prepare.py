@@ -3,7 +3,7 @@
 from contextlib import closing
 
 from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT, encode_state
-from ganger.store.engine import open_store, schema_versions
+from ganger.store.engine import open_store, store_version
 from ganger.store.snapshots import Snapshots
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -25,7 +25,7 @@ def test_prepared_snapshots_are_hidden_until_the_upgrade(store, location, ganger
     downgrade(store, "0010")
 
     assert ganger.out("db", "prepare") == "prepared cluster 'default' up to position 6\n"
-    assert schema_versions(location).current == "0010"
+    assert store_version(location).revision == "0010"
     with closing(open_store(location, create=False, read_only=True)) as older:
         earlier = Snapshots(older, "default", format=SNAPSHOT_FORMAT - 1)
         assert (earlier.load().snapshot.body, earlier.positions()) == (b"old", [5])

@@ -13,7 +13,7 @@ from alembic import command
 from alembic.config import Config
 from sqlalchemy import create_engine
 
-from ganger.store.engine import open_store, schema_versions
+from ganger.store.engine import open_store, store_version
 from ganger.store.errors import StoreLocked, StoreReadOnly
 from ganger.store.location import parse_location
 from ganger.store.log_reader import LogReader
@@ -127,7 +127,7 @@ def test_old_schema_database_is_read_and_backed_up_without_an_upgrade(postgres_u
 
     standby = f"{postgres_url}&options=-c%20default_transaction_read_only%3Don"
     assert answers(ganger, standby, folder) == expected
-    assert schema_versions(postgres_url).current == "0003"
+    assert store_version(postgres_url).revision == "0003"
     assert "run `ganger db upgrade --store " in ganger.error("--store", postgres_url, "delete", "pod", "a")
 
 

@@ -11,7 +11,7 @@ import yaml
 from ganger.cli.text.report import render_report
 from ganger.report.report import build_report
 from ganger.report.rows import JobRow, Projection
-from ganger.store.engine import schema_versions
+from ganger.store.engine import store_version
 from ganger.tables.csv_table import report_csv
 from support.api_servers.scripted_api_server import ScriptedApiServer, small_cluster, write_kubeconfig
 from support.commands.serving import serving
@@ -85,7 +85,7 @@ def test_report_reads_an_old_store_without_upgrading_its_schema(ganger, folder):
     store = folder / "ganger.db"
     store.write_bytes(gzip.decompress((DATA / "releases/4db36eea/ganger.db.gz").read_bytes()))
     assert json.loads(ganger("report", "-o", "json").out)["total"]["jobs"] > 0
-    assert schema_versions(str(store)).current == "0009"
+    assert store_version(str(store)).revision == "0009"
 
 
 @pytest.mark.parametrize("name", ["=1+1", "+1", "-1", "@SUM(A1)", "\t=1", "\r=1", '=",\n\x1b[2J'])

@@ -27,4 +27,3 @@ def test_job_stage_compares_bound_and_running_pods_with_its_minimum():
         JobState.STARTING,
         JobState.RUNNING,
     ]
-    assert job_state_of(2, 0, 0, is_gated=True) is JobState.QUEUED

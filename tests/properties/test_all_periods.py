@@ -49,7 +49,7 @@ class Follower:
         log = self._cluster.log
         after = place_of_cursor(log, self._cursor) if self._cursor else BEGINNING
         limit = self._random.choice([1, 2, 100])
-        page, place, _ = list_periods(self._shared, PeriodFilter(), after, limit)
+        page, place = list_periods(self._shared, PeriodFilter(), after, limit)
         self.items += page.items
         self._cursor = cursor_of_place(log, place)
         return page

@@ -17,7 +17,7 @@ from ganger.history.times.moments import resolve_moment
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import open_store
 from ganger.testing.actions import Action, Wait, perform
-from ganger.testing.strategies import CLASSES, actions, node_manifests, wait_steps
+from ganger.testing.strategies import CLASSES, WAITS, actions, node_manifests
 from ganger.whatif.forking.forks import create_forks, run_forks_in_lockstep
 from ganger.whatif.whatif import whatif
 from ganger.worker.batch import RequestOutcome
@@ -80,7 +80,7 @@ def _run(live: Live, nodes: list[Manifest], steps: list[Step]) -> None:
 
 NODES = st.lists(node_manifests(), max_size=3, unique_by=lambda node: str(node["metadata"]["name"]))
 STEPS = st.lists(
-    st.one_of(actions(), wait_steps(), st.builds(Downtime, st.sampled_from([1, 700, 5000]))), max_size=15
+    st.one_of(actions(), WAITS, st.builds(Downtime, st.sampled_from([1, 700, 5000]))), max_size=15
 )
 
 

@@ -102,7 +102,7 @@ def test_pods_assumed_before_a_crash_are_bound_after_restart(world, add):
 
 
 def test_gang_waits_for_one_members_claims_and_fails_if_they_are_refused(world):
-    world.readiness["ns/g-1"] = ClaimsAwaited("a volume")
+    world.readiness["ns/g-1"] = ClaimsAwaited()
     world.add_gang("g", 2)
     world.run()
     assert (world.server.nodes_of_pods(), len(world.state.assumed)) == ({}, 2)

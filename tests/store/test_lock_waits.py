@@ -12,7 +12,7 @@ import psycopg
 import pytest
 
 from ganger.store.databases import lock_waits
-from ganger.store.engine import schema_versions, upgrade_store
+from ganger.store.engine import store_version, upgrade_store
 from ganger.store.errors import StoreLocked
 from ganger.store.schema_revision import REVISION
 from support.paths import REPO
@@ -61,7 +61,7 @@ def test_an_upgrade_behind_pg_dump_names_it_and_waits_without_locks(
             assert not upgrade.done()
             dump.communicate()
             assert (dump.returncode, upgrade.result()) == (0, ("0010", REVISION))
-    assert schema_versions(postgres_url).current == REVISION
+    assert store_version(postgres_url).revision == REVISION
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux has /proc/locks")

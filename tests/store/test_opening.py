@@ -16,7 +16,7 @@ from sqlalchemy import text
 from ganger.domain.errors import GangerError
 from ganger.store import errors
 from ganger.store.databases.sqlite.write_ahead_log import PAGE_SIZE
-from ganger.store.engine import Store, is_current_and_writable, open_store, schema_versions, upgrade_store
+from ganger.store.engine import Store, is_current_and_writable, open_store, store_version, upgrade_store
 from ganger.store.log import EventLog
 from ganger.store.schema_revision import REVISION
 from ganger.store.tables import metadata
@@ -147,19 +147,19 @@ def test_a_store_without_tables_is_upgraded(sqlite_path: Path) -> None:
 def test_database_server_schema_is_upgraded_only_by_explicit_upgrade(bare_postgres_url: str) -> None:
     with pytest.raises(errors.SchemaOutdated, match="run `ganger db upgrade`"):
         open_store(bare_postgres_url, create=True)
-    assert schema_versions(bare_postgres_url) == (None, REVISION)
+    assert store_version(bare_postgres_url).revision is None
     assert upgrade_store(bare_postgres_url) == (None, REVISION)
     assert upgrade_store(bare_postgres_url) == (REVISION, REVISION)
-    assert schema_versions(bare_postgres_url) == (REVISION, REVISION)
+    assert store_version(bare_postgres_url).revision == REVISION
     open_store(bare_postgres_url, create=False).close()
 
 
-def test_schema_versions_raises_for_missing_file_and_is_current_after_upgrade(tmp_path: Path) -> None:
+def test_store_version_raises_for_missing_file_and_is_current_after_upgrade(tmp_path: Path) -> None:
     path = str(tmp_path / "x.db")
     with pytest.raises(errors.StoreMissing):
-        schema_versions(path)
+        store_version(path)
     assert upgrade_store(path) == (None, REVISION)
-    assert schema_versions(path) == (REVISION, REVISION)
+    assert store_version(path).revision == REVISION
 
 
 def test_upgrade_tolerates_unrelated_tables_but_rejects_name_clashes(bare_postgres_url: str) -> None:

@@ -16,7 +16,7 @@ from ganger.domain.events.hash_chain import chained_hash
 from ganger.store.log_reader import LogReader
 from ganger.store.repair import verify_and_update_mark
 from ganger.store.tables import events, objects, streams, subjects
-from ganger.store.verify import verify_log
+from ganger.store.verify import find_damage, verify_log
 from support.stores.drafts import any_drafts, draft, drafts
 
 NewLog = Callable[[], LogReader]
@@ -204,7 +204,7 @@ def test_memory_of_deep_verify_does_not_grow_with_the_log(new_log: NewLog) -> No
 def test_verify_reports_progress_after_10000_events(log: LogReader) -> None:
     log.append(drafts(10_001), at=1)
     told: list[int] = []
-    verify_log(log, progress=told.append)
+    assert list(find_damage(log, progress=told.append)) == []
     assert told == [10_000]
 
 

@@ -16,7 +16,7 @@ from ganger.domain.state.gpu.minimum import is_tried_with_followers
 from ganger.domain.state.state import State
 
 
-def leader_subgroups(state: State, group: Group, members: Sequence[Member]) -> tuple[GroupToTry, ...]:
+def leader_subgroups(group: Group, members: Sequence[Member]) -> tuple[GroupToTry, ...]:
     """Return one sub-gang for each pending leader Pod, with placeholders for its future follower Pods."""
     subgroups = []
     for leader, seen in members:
@@ -38,7 +38,7 @@ def with_follower_placeholders(state: State, group: Group | None, pending: Seque
         return list(pending)
     return [
         pod
-        for subgroup in leader_subgroups(state, group, pods_with_shapes(state, pending))
+        for subgroup in leader_subgroups(group, pods_with_shapes(state, pending))
         for pod, _ in subgroup.members
     ]
 

@@ -21,7 +21,7 @@ def prepare_group_for_attempt(state: State, branch: GroupToTry) -> GroupToTry:
     # beside it, and would be left alone with its GPUs.
     branch = branch._replace(bound=state.member_counts().lasting(branch.group.key))
     if is_tried_with_followers(state, branch.group):
-        return branch._replace(leader_subgroups=leader_subgroups(state, branch.group, branch.members))
+        return branch._replace(leader_subgroups=leader_subgroups(branch.group, branch.members))
     return _with_needed_members_first(state, branch)
 
 

@@ -76,11 +76,10 @@ class PeriodFilter:
 
 
 class PageAndPlace(NamedTuple):
-    """A page without a cursor, and the place up to which it has read. `places` are those of its items."""
+    """A page without a cursor, and the place up to which it has read."""
 
     page: PeriodPage
     place: Moment
-    places: tuple[Moment, ...]
 
 
 def list_periods(
@@ -123,7 +122,7 @@ def list_periods(
         next=place.position if has_more else None,
         notes=tuple(_notes(shared, wanted, period, after, entries)),
     )
-    return PageAndPlace(page, place, tuple(each.place for each in entries))
+    return PageAndPlace(page, place)
 
 
 def list_changed_periods(

@@ -272,9 +272,6 @@ class Client:
         listed = self.read(kube_api_path(NAMESPACE, ""), ObjectListResponse)
         return [each["metadata"]["name"] for each in listed.items]
 
-    def last_position(self) -> int:
-        return self.read(f"{_API_PREFIX}/log/head", _LogHeadResponse).position
-
     def whatif(self, question: Mapping[str, Any]) -> WhatIf:
         """Ask the server to simulate changes, and return their effects. Raises FromServer, CannotDo."""
         return self.request("POST", f"{_API_PREFIX}/whatif", WhatIf, {}, self.resolve_times(question))
@@ -362,10 +359,6 @@ class ObjectTable(msgspec.Struct):
 
 class _IndexResponse(msgspec.Struct):
     time: datetime | None
-
-
-class _LogHeadResponse(msgspec.Struct):
-    position: int
 
 
 def kube_api_path(kind: Kind, namespace: str, name: str | None = None, api_version: str | None = None) -> str:

@@ -40,10 +40,10 @@ class DeletedObject(NamedTuple):
 
 
 def find_deleted_by_name(
-    cluster: ClusterView, state: State, part: str, namespace: str | None, kinds: Sequence[Kind] = _KINDS
+    cluster: ClusterView, state: State, part: str, namespace: str | None
 ) -> Iterator[DeletedObject]:
     """Yield deleted Pods and groups whose name contains the text `part`: groups first, newest first."""
-    for kind in kinds:
+    for kind in _KINDS:
         present = records_of(state, kind.name)
         keys = cluster.log.search_object_keys(
             kind.name, part, page=MAX_DELETED, namespace=namespace, newest_first=True

@@ -122,7 +122,7 @@ class ClaimActuator:
         if awaited is None:
             return ClaimsReady()
         if turn_context.now < max(pod.assumed or 0, self._since or turn_context.now) + self._timeout_us:
-            return ClaimsAwaited(awaited)
+            return ClaimsAwaited()
         return ClaimsFailed(f"{'timed out' if unready is None else unready.error}: waited for {awaited}")
 
     def reconcile_once(self, turn_context: TurnContext) -> Sequence[ev.Payload]:

@@ -32,8 +32,6 @@ class ClaimsReady:
 class ClaimsAwaited:
     """The Pod's volumes or devices are not ready yet. After a timeout, the result is `ClaimsFailed`."""
 
-    waits_for: str
-
 
 @dataclass(frozen=True)
 class ClaimsFailed:

@@ -5,7 +5,6 @@ import subprocess
 import sys
 import time
 from base64 import b64encode, urlsafe_b64decode
-from collections.abc import Callable
 from datetime import UTC, datetime
 from threading import Lock
 from typing import Any, Final, NamedTuple
@@ -174,16 +173,10 @@ class _ExecCredential(msgspec.Struct, frozen=True, rename="camel"):
     status: Credential | None = None
 
 
-def _now() -> datetime:
-    return datetime.now(UTC)
-
-
 class ExecPlugin:
     """A kubeconfig's credential command. It runs when credentials are needed, and when they expire."""
 
-    def __init__(
-        self, entry: ExecEntry, access: ClusterAccess, *, now: Callable[[], datetime] = _now
-    ) -> None:
+    def __init__(self, entry: ExecEntry, access: ClusterAccess) -> None:
         if entry.api_version not in EXEC_API_VERSIONS:
             raise BadKubeconfig(
                 f"user {access.user_name!r}: {entry.api_version or 'no apiVersion'} of its credential plugin "
@@ -192,7 +185,6 @@ class ExecPlugin:
             )
         self._entry = entry
         self._access = access
-        self._now = now
         self._credential: Credential | None = None
         self._lock = Lock()  # threads share one run of the command, which may ask the user to log in
 
@@ -202,7 +194,7 @@ class ExecPlugin:
             cached = self._credential
             if cached is not None:
                 expires = cached.expiration_timestamp
-                if expires is None or expires > self._now():
+                if expires is None or expires > datetime.now(UTC):
                     return cached
             cached = self._credential = self._run_command()
             return cached

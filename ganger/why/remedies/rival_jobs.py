@@ -84,7 +84,7 @@ def check_against_rivals(case: Case, cause: Finding, remedy: Remedy) -> Remedy:
         return remedy
     rivals = [
         *_rivals_waiting_for_nodes(case, plan, remedy),
-        *_rivals_admitted_by_kueue(case, after, remedy, queue),
+        *_rivals_admitted_by_kueue(case, after, queue),
     ]
     rivalry = Rivalry(plan.trial.state, plan.entity)
     ahead_rivals = [each for each in rivals if each.is_ahead]
@@ -256,9 +256,7 @@ def _strict_fifo_rivals(queued: QueuedWorkload) -> list[str]:
     ]
 
 
-def _rivals_admitted_by_kueue(
-    case: Case, after: Case, remedy: Remedy, queue: CompetingJobs
-) -> Iterator[_Rival]:
+def _rivals_admitted_by_kueue(case: Case, after: Case, queue: CompetingJobs) -> Iterator[_Rival]:
     """Yield the other jobs' Pod sets that Kueue would admit after the remedy, even for a non-Kueue job."""
     if CLUSTER_QUEUE.name not in after.state.read_objects:
         return

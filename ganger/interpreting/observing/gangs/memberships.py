@@ -89,8 +89,10 @@ class Memberships:
         """Let the next `add_gang` use the key that a gang already has in the log."""
         self._keys[GangRef(system, gang)] = key
 
-    def add_gang(self, system: str, gang: str, owners: Iterable[str] = (), created: str | None = None) -> str:
-        """Register a gang of another system, and return its key in the log."""
+    def add_gang(
+        self, system: str, gang: str, owners: Iterable[str] = (), created: str | None = None
+    ) -> None:
+        """Register a gang of another system."""
         key = self.log_key_for(system, gang)
         self.drop_group(key)
         self._systems[key] = system
@@ -103,7 +105,6 @@ class Memberships:
         for naming in self._namings[key]:
             self._gangs.setdefault(naming, set()).add(key)
             self._resolve_to_newest_gang(naming)
-        return key
 
     def drop_group(self, key: str) -> None:
         self._systems.pop(key)

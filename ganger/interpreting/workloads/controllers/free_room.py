@@ -60,10 +60,6 @@ class FreeRoom:
     def count_fitting_shapes(self, counts: Mapping[PodShape, int], only: str | None = None) -> int:
         return sum(min(int(fits.sum()), count) for fits, count in self._fit_counts_per_node(counts, only))
 
-    def count_fitting_in_best_domain(self, pods: Iterable[Pod], label: str) -> int:
-        """Return at most how many of `pods` fit on the nodes that share one value of `label`."""
-        return self._count_shapes_in_best_domain(_count_by_shape(pods), label)
-
     def may_fit_demand(self, demand: MinimumDemand) -> bool:
         """Return False if the needed number of Pods certainly does not fit on the nodes."""
         counts = dict(demand.counts)

@@ -38,15 +38,6 @@ def node_restricting_flavors(queued: QueuedWorkload) -> list[str]:
     return [name for name in names if len(queued.queues.nodes_of_flavor(name)) < every]
 
 
-def admission_affects_placement(queued: QueuedWorkload) -> bool:
-    """Return True if Kueue's admission changes the usable nodes or the Pod count, or preempts jobs."""
-    is_partial = any(
-        queued.admission.counts.get(each.name, each.count) < each.count for each in queued.workload.pod_sets
-    )
-    tolerates = any(each.tolerations for each in flavor_additions_by_pod_set(queued).values())
-    return bool(is_partial or tolerates or queued.admission.victims or node_restricting_flavors(queued))
-
-
 def _best_candidate_flavor(queued: QueuedWorkload, pods: KueuePodSet, group: ResourceGroup) -> str:
     """Return the flavor that the pod set is likeliest to get; empty if its selector contradicts all."""
     labels = {name: each.node_labels for name in group.flavors if (each := queued.objects.flavors.get(name))}
