@@ -350,5 +350,15 @@ dry_run_option: Decorator = click.option(
 )
 
 
+def order_option(items: str) -> Decorator:
+    return click.option(
+        "--order",
+        type=click.Choice(["oldest", "newest"]),
+        default="oldest",
+        show_default=True,
+        help=f"Which {items} come first.",
+    )
+
+
 def output_option(*formats: str) -> Decorator:
     return click.option("-o", "--output", type=click.Choice(formats), help="Output format.")

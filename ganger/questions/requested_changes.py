@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 
 from msgspec import structs
 
+from ganger.domain.answers import to_plain_dict
 from ganger.domain.errors import NotFound, Refused
 from ganger.domain.kube.kinds import KINDS, find_kind
 from ganger.domain.kube.phrase import Ref
@@ -16,7 +17,7 @@ from ganger.interpreting.admission.documents import Document
 from ganger.interpreting.findings.edits import Manifest
 from ganger.interpreting.workloads.jobs.registry import readers_with
 from ganger.interpreting.workloads.kubectl_apply import find_crd, validate_kinds_installed
-from ganger.interpreting.workloads.user_job_kinds import is_job_kind_manifest, job_kind_to_manifest
+from ganger.interpreting.workloads.user_job_kinds import is_job_kind_manifest
 from ganger.questions.errors import CannotDo
 from ganger.questions.manifest_files import Manifests, PastedText, add_location_to_errors, read_manifests
 from ganger.questions.named_objects import ResolvedName, is_well_known_kind, require_objects_exist
@@ -152,7 +153,7 @@ def read_change_manifests(
         paths, recursive=recursive, also=also, if_saved_cluster=if_saved_cluster, through=through
     )
     kinds = {str(each.get("kind")).lower() for each in found[:]}
-    used = (job_kind_to_manifest(each) for each in declarations if each.declared_kind.singular in kinds)
+    used = (to_plain_dict(each) for each in declarations if each.declared_kind.singular in kinds)
     first = (Document(value=each, source="--kinds", index=1, line=1) for each in used)
     return Manifests([*first, *found.documents], found.skipped)
 

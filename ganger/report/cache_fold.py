@@ -22,6 +22,7 @@ from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT
 from ganger.domain.state.state import State
 from ganger.history.times.moments import log_start_time
 from ganger.interpreting.workloads.read_scope import SNAPSHOT_SOURCES
+from ganger.replay.snapshot_checker import snapshot_store_of
 from ganger.report.finished_jobs import RoundTimeSums, wait_of_finished_job
 from ganger.report.rows import CapacityStep, JobRow
 from ganger.report.tracker import JobTracker
@@ -30,7 +31,6 @@ from ganger.store.log_reader import LogReader
 from ganger.store.report_cache import CachedReport, JobBlock, ReportCache, pack_block, unpack_block
 from ganger.store.retention.pruning import OLD_SPACING, RECENT_EVENTS
 from ganger.store.skipped_damage import keeping_skips_in, skip_or_raise
-from ganger.store.snapshots import Snapshots
 from ganger.worker.cluster_view import ClusterView
 from ganger.worker.folded_log import snapshot_interval
 from ganger.worker.past_totals import TOTALS_FORMAT, TotalsBetween, sample_while_folding
@@ -150,7 +150,7 @@ class CacheFold:
         log, begins = self.cache.log, self.cache.begins
         head = log.head().position
         end = head if until is None else until
-        snapshots = sorted(snapshots_of(log).positions()) if self.may_save else []
+        snapshots = sorted(snapshot_store_of(log).positions()) if self.may_save else []
         while self.position < end:
             checkpoint_due = max(self._last_checkpoint + CHECKPOINT_EVENTS, self.position + 1)
             spacing = snapshot_spacing(self.tracker.state, age=head - self.position, is_thinned=begins > 0)
@@ -279,10 +279,6 @@ def unpack_jobs(body: bytes) -> list[JobRow]:
 
 def report_cache_of(log: LogReader) -> ReportCache:
     return ReportCache(log, begins=log.position_before_start(), format=FORMAT)
-
-
-def snapshots_of(log: LogReader) -> Snapshots:
-    return Snapshots(log.store, log.stream, format=SNAPSHOT_FORMAT)
 
 
 def snapshot_spacing(state: State, *, age: int, is_thinned: bool) -> int:

@@ -10,7 +10,8 @@ from typing import Final
 
 from ganger.domain.errors import Expired, GangerError
 from ganger.history.timeline import cache_first_moment
-from ganger.report.cache_fold import CacheFold, report_cache_of, snapshot_spacing, snapshots_of
+from ganger.replay.snapshot_checker import snapshot_store_of
+from ganger.report.cache_fold import CacheFold, report_cache_of, snapshot_spacing
 from ganger.report.pacer import Pacer
 from ganger.store.catalog import stream_summaries
 from ganger.store.damage import remember_damage, require_no_harm
@@ -66,7 +67,7 @@ def _resume_and_mend(
     """Return the fold at a position up to which no cache lacks anything."""
     if cluster.log.read_damage_mark().is_damaged:  # it cannot be folded again, and a salvage needs snapshots
         return CacheFold.resume(cluster)
-    had_invalid_snapshots = snapshots_of(cluster.log).delete_invalid(stop)
+    had_invalid_snapshots = snapshot_store_of(cluster.log).delete_invalid(stop)
     fold = CacheFold.resume(cluster)
     if fold.position == fold.cache.begins:
         return fold
@@ -81,7 +82,7 @@ def _resume_and_mend(
 def _has_snapshots(fold: CacheFold) -> bool:
     """Return whether no snapshot is missing. A prune thins them out even if it removes no event."""
     begins, head = fold.cache.begins, fold.cache.log.head().position
-    positions = sorted(each for each in snapshots_of(fold.cache.log).positions() if each < fold.position)
+    positions = sorted(each for each in snapshot_store_of(fold.cache.log).positions() if each < fold.position)
     return all(
         later - earlier
         <= _MAX_SNAPSHOT_GAP * snapshot_spacing(fold.tracker.state, age=head - earlier, is_thinned=True)

@@ -12,11 +12,11 @@ import pytest
 import yaml
 
 from ganger.cli.policies import read_scheduler_config
+from ganger.domain.answers import to_plain_dict
 from ganger.domain.default_configuration import default_policy_config
 from ganger.domain.kube.policy import ORDERS, POLICIES
 from ganger.domain.scheduler_version import VERSION
 from ganger.interpreting.admission.configuration.write import dump_configuration
-from ganger.interpreting.workloads.user_job_kinds import job_kind_to_manifest
 from ganger.questions.manifest_files import read_job_kinds
 from support.api_servers.real_api_server import needs_assets
 from support.api_servers.shared_planes import shared_api_server
@@ -231,7 +231,7 @@ def test_custom_kinds_are_mounted_as_a_file_and_get_watch_permission(
     ((name, text),) = objects[f"ConfigMap/{volume['configMap']['name']}"]["data"].items()
     assert f"--kinds={folder}/{name}" in container["args"]
     (tmp_path / name).write_text(text)
-    assert list(map(job_kind_to_manifest, read_job_kinds([str(tmp_path / name)]))) == kinds
+    assert list(map(to_plain_dict, read_job_kinds([str(tmp_path / name)]))) == kinds
     rule = {"apiGroups": ["elastic.example.com"], "resources": ["elasticjobs"], "verbs": ["list", "watch"]}
     role = "ClusterRole/ganger-recorder"
     assert objects[role]["rules"] == plain[role]["rules"] + [rule] * len(kinds)

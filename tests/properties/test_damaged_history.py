@@ -20,7 +20,7 @@ import pytest
 
 from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.kube.times import SECOND
-from ganger.report.cache_fold import snapshots_of
+from ganger.replay.snapshot_checker import snapshot_store_of
 from ganger.report.caches import build_caches
 from ganger.store.engine import open_store
 from ganger.store.snapshots import Snapshots
@@ -208,7 +208,7 @@ def jobs_in(path):
 def test_reader_gives_the_intact_answer_or_names_what_it_left_out(name, whole, tmp_path):
     cluster = whole.cluster
     jobs = [(row["kind"], row["namespace"], row["name"]) for row in jobs_in(whole.path)]
-    newest_snapshot = snapshots_of(cluster.log).positions()[0]
+    newest_snapshot = snapshot_store_of(cluster.log).positions()[0]
     harmless = sorted(set(range(1, newest_snapshot + 1)) - cluster.state.needed_positions())
     random = Random(name)
     faults = []

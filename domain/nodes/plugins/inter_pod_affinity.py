@@ -36,17 +36,16 @@ class InterPodAffinity(TopologyFilter, TopologyScore):
             return
         if peer.terms is not None:
             yield from (
-                f"it must run in the same {_pod_term_text(term)}"
-                for term in peer.terms.affinity[:_MAX_LISTED]
+                f"it must run in the same {pod_term_text(term)}" for term in peer.terms.affinity[:_MAX_LISTED]
             )
             yield from (
-                f"it must not run in the same {_pod_term_text(term)}"
+                f"it must not run in the same {pod_term_text(term)}"
                 for term in peer.terms.anti_affinity[:_MAX_LISTED]
             )
         if (found := _find_anti_affine_pod(peer, cluster)) is not None:
             pod, term = found
             other = Ref.parse(f"Pod/{pod.pod}")
-            whom = Private(other, _pod_term_text(term), f"{term.topology_key} as this Pod")
+            whom = Private(other, pod_term_text(term), f"{term.topology_key} as this Pod")
             yield (RefList((other,)), f" on {pod.node} must not run in the same ", whom)
 
     def verdict(self, counts: TopologyCounts, size: int) -> FilterVerdict:
@@ -117,7 +116,7 @@ def _find_anti_affine_pod(peer: Peer, cluster: ClusterFacts) -> tuple[PodOnNode,
     return None
 
 
-def _pod_term_text(term: PodTerm) -> str:
+def pod_term_text(term: PodTerm) -> str:
     return f"{term.topology_key} as Pods with {selector_text(term.selector)}"
 
 

@@ -36,13 +36,7 @@ lazy from ganger.cli.text.history import render_history, render_story
     help="Print only events of this type, such as GroupAttempted. Can be repeated.",
 )
 @click.option("--uid", metavar="UID", help="If the name was used again, print only the object with this uid.")
-@click.option(
-    "--order",
-    type=click.Choice(["oldest", "newest"]),
-    default="oldest",
-    show_default=True,
-    help="Which entries come first.",
-)
+@options.order_option("entries")
 @click.option("--limit", type=options.WholeNumber(1), metavar="N", help="Print only the first N entries.")
 @options.output_option("json", "wide")
 @options.server_option

@@ -32,13 +32,7 @@ lazy from ganger.questions.period_question import PeriodQuestion
     help="Print only the periods with this activity, such as the waits.",
 )
 @click.option("--cause", metavar="CODE", help="Print only waits with this cause (scheduling.taints).")
-@click.option(
-    "--order",
-    type=click.Choice(["oldest", "newest"]),
-    default="oldest",
-    show_default=True,
-    help="Which periods come first.",
-)
+@options.order_option("periods")
 @click.option("--limit", type=options.WholeNumber(1), metavar="N", help="Print only the first N rows.")
 @options.output_option("json", "csv")
 @options.server_option

@@ -40,13 +40,7 @@ lazy from ganger.cli.text.rejections import rejections_csv, render_rejections
     "--explain, --cause or --by.",
 )
 @click.option("--by", type=click.Choice(GROUPINGS), help="Count the rejections and their distinct gangs.")
-@click.option(
-    "--order",
-    type=click.Choice(["oldest", "newest"]),
-    default="oldest",
-    show_default=True,
-    help="Which rejections come first.",
-)
+@options.order_option("rejections")
 @click.option("--limit", type=options.WholeNumber(1), metavar="N", help="Print only the first N rows.")
 @options.output_option("json", "csv")
 @options.server_option

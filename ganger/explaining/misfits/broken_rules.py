@@ -13,6 +13,7 @@ from ganger.domain.nodes.plugins.inter_pod_affinity import (
     AFFINITY_UNMET,
     ANTI_AFFINITY_UNMET,
     EXISTING_ANTI_AFFINITY,
+    pod_term_text,
 )
 from ganger.domain.nodes.plugins.node_affinity import NodeAffinityPlugin
 from ganger.domain.nodes.plugins.node_resources_fit import NodeResourcesFit
@@ -67,7 +68,7 @@ def _describe_anti_affinity(
     state: State, pod: Pod, terms: Sequence[PodTerm], where: str
 ) -> tuple[Phrase, ...]:
     """Lead with the number of eligible domains if the Pods that avoid each other outnumber them."""
-    rules = tuple((f"it must not run in the same {_describe_avoided(term)}",) for term in terms)
+    rules = tuple((f"it must not run in the same {pod_term_text(term)}",) for term in terms)
     nodes = map(state.nodes.facts, state.nodes.names())
     eligible = [node for node in nodes if fits_if_empty(node, pod.spec.shape)]
     for term in (each for each in terms if _selects(state, each, pod)):
@@ -97,10 +98,6 @@ def _selects(state: State, term: PodTerm, pod: Pod) -> bool:
 
 def _describe_neighbours(term: PodTerm) -> str:
     return f"the same {_place_noun(term)} as Pods with {selector_text(term.selector)}"
-
-
-def _describe_avoided(term: PodTerm) -> str:
-    return f"{term.topology_key} as Pods with {selector_text(term.selector)}"
 
 
 def _place_noun(term: PodTerm) -> str:

@@ -5,6 +5,7 @@ from typing import Any
 
 import msgspec
 
+from ganger.domain.answers import to_plain_dict
 from ganger.domain.errors import BadRequest
 from ganger.domain.events import ObjectGone, ObjectObserved
 from ganger.domain.events.envelope import canonical_json
@@ -86,17 +87,12 @@ def logged_job_kinds(state: State) -> tuple[JobKind, ...]:
     return tuple(reader.declaration for reader in own if isinstance(reader, JobKindReader))
 
 
-def job_kind_to_manifest(declaration: JobKind) -> dict[str, Any]:
-    manifest: dict[str, Any] = msgspec.json.decode(msgspec.json.encode(declaration))
-    return manifest
-
-
 def job_kind_events(
     state: State, declarations: Sequence[JobKind], *, drops_others: bool = False
 ) -> list[ObjectObserved | ObjectGone]:
     """Return the log events that store new or changed JobKinds. For duplicates, the last one wins."""
     logged = state.read_objects.get(JOB_KIND.name, {})
-    bodies = {each.metadata.name: canonical_json(job_kind_to_manifest(each)) for each in declarations}
+    bodies = {each.metadata.name: canonical_json(to_plain_dict(each)) for each in declarations}
     dropped = sorted(logged.keys() - bodies.keys()) if drops_others else []
     return [
         *(ObjectGone(key=name, kind=JOB_KIND.name, uid=logged[name].uid) for name in dropped),

@@ -51,7 +51,6 @@ from ganger.interpreting.workloads.trimming.trimmed_objects import (
     TrimmedPod,
 )
 from ganger.interpreting.workloads.undeclared_kinds import undeclared_job_kind
-from ganger.interpreting.workloads.user_job_kinds import job_kind_to_manifest
 from ganger.sources.reading.observation_source import ObservationSource
 from ganger.sources.saved.dumps import DUMP_FIELD, AskedKind, DumpMetadata
 
@@ -67,7 +66,7 @@ def write_dump(
     saved, lacks = Counter[str](), list(source.lacks)
     scope = source.scope
     file.write(b'{"apiVersion":"v1","kind":"List","items":[')
-    file.write(b",".join(b"\n" + msgspec.json.encode(job_kind_to_manifest(each)) for each in declarations))
+    file.write(b",".join(b"\n" + msgspec.json.encode(each) for each in declarations))
     at, separator, readers = 0, b",\n" if declarations else b"\n", readers_with(declarations)
     for (_, kind), moments in groupby(source.moments, key=lambda each: (each.seen.api_group, each.seen.kind)):
         texts: dict[str, bytes] = {}  # a list that was begun anew repeats objects, and takes some back
