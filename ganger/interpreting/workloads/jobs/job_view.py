@@ -38,8 +38,6 @@ from ganger.interpreting.workloads.jobs.stored_jobs import parse_stored_job
 from ganger.interpreting.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.interpreting.workloads.read_kinds.objects import is_kind_read
 
-__all__ = ["JobPart", "JobView"]
-
 _KINDS_OF_LONE_REPLICAS: Final = ("DaemonSet", "Deployment", "ReplicaSet", "ReplicationController")
 
 type _Ownership = OwnershipIndex | InheritedOwners
