@@ -111,11 +111,11 @@ evicted:
     says: [evicted, ephemeral]
 
 bad-command:
-  - {job: {container: {command: [torchrun]}}, until: *failed, says: [command is not in the image, torchrun]}
+  - {job: {container: {command: [torchrun]}}, until: *failed, says: [is not in its image, executable file]}
 bad-command-restarted:
   - job: {container: {command: [torchrun]}, pod: &restarts {restartPolicy: OnFailure}, spec: *retries}
     until: [RunContainerError|CrashLoopBackOff]
-    says: [command is not in the image, torchrun]
+    says: [is not in its image, executable file]
 crash:
   - {job: {container: &crashes {command: [sh, -c, exit 3]}}, until: *failed, says: [exit code 3]}
 crash-replaced:
