@@ -117,15 +117,15 @@ bad-command-restarted:
     until: [RunContainerError|CrashLoopBackOff]
     says: [is not in its image, executable file]
 crash:
-  - {job: {container: &crashes {command: [sh, -c, exit 3]}}, until: *failed, says: [exit code 3]}
+  - {job: {container: &crashes {command: [sh, -c, exit 3]}}, until: *failed, says: [exited with code 3]}
 crash-replaced:
-  - {job: {container: *crashes, spec: *retries}, until: ['Job .*"failed":2'], says: [exit code 3]}
+  - {job: {container: *crashes, spec: *retries}, until: ['Job .*"failed":2'], says: [exited with code 3]}
 crash-loop:
-  - {job: {container: *crashes, pod: *restarts, spec: *retries}, until: [CrashLoopBackOff], says: [exit code 3]}
+  - {job: {container: *crashes, pod: *restarts, spec: *retries}, until: [CrashLoopBackOff], says: [exited with code 3]}
 crash-after-a-while:
   - job: {container: {command: [sh, -c, sleep 20; exit 3]}, pod: *restarts, spec: *retries}
     until: ['"restartCount":[1-9].*"state":\{"running"']
-    says: [exit code 3]
+    says: [exited with code 3]
 out-of-memory:
   - job: {container: {command: [dd, if=/dev/zero, of=/dev/null, bs=200M], resources: {limits: {memory: 32Mi}}}}
     until: *failed
@@ -133,11 +133,11 @@ out-of-memory:
 init-fails:
   - job: {pod: {initContainers: [{name: prepare, image: $IMAGE, command: [sh, -c, exit 2]}]}}
     until: *failed
-    says: [init container prepare, exit code 2]
+    says: [init container prepare, exited with code 2]
 init-hangs:
   - job: {pod: {initContainers: [{name: prepare, image: $IMAGE, command: *sleep}]}}
     until: ['"running"']
-    says: [init container prepare still runs]
+    says: [init container prepare is still running]
 sidecar-probe-fails:
   - job:
       pod:
@@ -149,7 +149,7 @@ sidecar-probe-fails:
 sidecar-crashes:
   - job: {pod: {initContainers: [{name: proxy, image: $IMAGE, restartPolicy: Always, command: [sh, -c, sleep 15; exit 4]}]}, spec: *retries}
     until: ['Pod bound Running.*"exitCode":4']
-    says: [proxy, exit code 4]
+    says: [proxy, exited with code 4]
 hook-fails:
   - job: {container: {lifecycle: {postStart: {exec: {command: ["false"]}}}}}
     until: *failed
@@ -158,7 +158,7 @@ hook-hangs:
   - job: {container: {lifecycle: {postStart: {exec: {command: [sleep, "120"]}}}}}
     until: [Event Started, ContainerCreating]
     says: [postStart hook]
-    live_says: [must wait for a postStart hook]
+    live_says: [postStart hook of container worker has not finished]
 
 gang-runs:
   - {job: {gang: 2}, until: &both_run ['(Pod bound Running.*\n){2}'], says: [has started], exit: 0}
@@ -178,14 +178,14 @@ gang-preempts:
   - job: {name: urgent, gang: 2}
     until: ['(Pod terminating Running.*\n){2}', '(Pod unbound .*nominatedNodeName.*\n){2}']
     never: &overbooked '(Pod (bound|terminating) (Pending|Running).*\n(.*\n)*){3}|OutOf'
-    says: [wait for a preemption, victims have not ended]
+    says: [that it preempted are still terminating]
   - {until: *both_run, never: *overbooked, says: [has started], exit: 0}
 
 network-plugin-fails:
   - node: chmod -x /usr/lib/cni/host-local
     job: {pod: {hostNetwork: false}}
     until: [Event FailedCreatePodSandBox]
-    says: [network of the Pod cannot be set up]
+    says: [cannot set up the Pod network]
   - {node: chmod +x /usr/lib/cni/host-local, until: [Pod bound Running], says: [has started], exit: 0}
 network-plugin-missing:
   - {node: rm /etc/cni/net.d/pods.conflist, until: [Node .*NetworkPluginNotReady, Node .*not-ready]}
