@@ -44,7 +44,7 @@ from ganger.domain.kube.times import LATEST
 from ganger.domain.objects import PodStage
 from ganger.domain.reducer import fold
 from ganger.domain.state.group_terms import scheduled_manifest
-from ganger.domain.state.snapshots.codec import decode_state, encode_state, format_of
+from ganger.domain.state.snapshots.codec import decode_state, encodes_to
 from ganger.domain.state.state import State
 from ganger.explaining.explain import explain
 from ganger.explaining.recorded_attempt import RecordedAttempt
@@ -117,8 +117,7 @@ def _decode_start_state(start: LogStart) -> State:
     body = start.state.state
     try:
         state = decode_state(body)
-        # An older format can be read, but not written.
-        whole = start.state.format != format_of(state) or encode_state(state) == body
+        whole = encodes_to(state, body, start.state.format)
         waiting = {
             state.entity_name(pod) for pod in state.pods.values() if state.stage_of(pod) is PodStage.PENDING
         }

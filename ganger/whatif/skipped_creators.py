@@ -32,11 +32,10 @@ def _may_create_objects(manifest: Mapping[str, Any]) -> bool:
 
 
 def _with_doubt(job: SubmittedJob, creators: Sequence[Mapping[str, Any]]) -> SubmittedJob:
-    if job.starts is not False or not (job.lacks and creators):
+    if job.starts is not False or not job.absent:
         return job
-    # A server of 0.8.0 sends only `lacks`, so no creator can be ruled out.
-    doubts = [] if job.absent else [f"a skipped manifest may create {first_few(job.lacks)}"]
-    for lacked in job.absent or ():
+    doubts = []
+    for lacked in job.absent:
         creator = next((each for each in creators if _may_create(each, lacked, job.namespace)), None)
         if creator is None:
             return job

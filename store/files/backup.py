@@ -76,12 +76,11 @@ from ganger.store.tables import idempotency, recorder_pages, streams
 from ganger.store.verify import verify_log_start
 
 FORMAT: Final = "ganger-backup"
-VERSION: Final = 1
-GUARDED_VERSION: Final = 2
-"""The same format, for a backup that 0.5.0 cannot read. That release checks only the version."""
+VERSION: Final = 2
+"""Version 1 has the same lines, and is read, too."""
 
-_REMEMBERS_DAMAGE: Final = Release(0, 6, 0)
-"""An earlier release would restore a backup without its `removed_damage`."""
+_FIRST_READER: Final = Release(0, 6, 0)
+"""The first release that reads `VERSION`."""
 
 MAX_STORED_LINE_BYTES: Final = 1 << 30
 """No database stores a longer line."""
@@ -225,14 +224,10 @@ def _write_clusters(
     ends = {stream.name: stream.position for stream in heads}
     with store.read_transaction() as connection:
         clusters = [(stream, _read_cluster_header(connection, stream, ends)) for stream in heads]
-        oldest = _oldest_release(connection, clusters)
+        oldest = _oldest_release(connection, heads)
     total = sum(stream.position for stream, _ in clusters)
     header = _Header(
-        clusters=len(clusters),
-        events=total,
-        format=FORMAT,
-        oldest_release=str(oldest),
-        version=_format_version(oldest),
+        clusters=len(heads), events=total, format=FORMAT, oldest_release=str(oldest), version=VERSION
     )
     hashed = _HashingWriter(out)
     hashed.write(_encode_line(header))
@@ -339,10 +334,6 @@ def _cluster_progress_callback(done: int, total: int, progress: Progress | None)
     return None if progress is None else lambda position: progress(done + position, total)
 
 
-def _format_version(oldest: Release) -> int:
-    return GUARDED_VERSION if oldest > BASELINE else VERSION
-
-
 def _encode_line(value: msgspec.Struct) -> bytes:
     return canonical_json(value) + b"\n"
 
@@ -367,15 +358,12 @@ class _HashingWriter:
         return self._hash.hexdigest()
 
 
-def _oldest_release(connection: Connection, clusters: list[tuple[_StreamHead, _ClusterHeader]]) -> Release:
+def _oldest_release(connection: Connection, heads: list[_StreamHead]) -> Release:
     """Return the oldest release that can read the logs. A backup does not depend on the store's schema."""
     releases = [each.release for each in read_requirements(connection) if not is_schema(each)]
-    for stream, header in clusters:
-        if stream.start is not None:  # a salvage has built this beginning
-            releases.append(BEGINNING_RELEASES.get(stream.start.state_format, BASELINE))
-        if header.removed_damage:
-            releases.append(_REMEMBERS_DAMAGE)
-    return max(releases, default=BASELINE)
+    salvaged = [stream.start for stream in heads if stream.start is not None]
+    releases += [BEGINNING_RELEASES.get(start.state_format, BASELINE) for start in salvaged]
+    return max([_FIRST_READER, *releases])
 
 
 def _read_stream_heads(connection: Connection) -> list[_StreamHead]:
@@ -550,7 +538,7 @@ def _parse_header(line: bytes) -> _Header:
         oldest = Release.parse(claim.oldest_release)
         if oldest > THIS_RELEASE:
             raise BadBackup(f"this backup needs ganger {oldest} or newer: upgrade ganger")
-        if (claim.format, claim.version) == (FORMAT, _format_version(oldest)):
+        if claim.format == FORMAT and claim.version in (1, VERSION):
             return decode_json(line, _Header)
     except (msgspec.DecodeError, ValueError) as error:
         raise BadBackup(f"{_NO_BACKUP}: {error}" if str(error) == TOO_DEEP else _NO_BACKUP) from error
@@ -559,8 +547,8 @@ def _parse_header(line: bytes) -> _Header:
     if claim.format != FORMAT:
         raise BadBackup(_NO_BACKUP)
     raise BadBackup(
-        f"this backup has format version {claim.version}, this ganger reads version"
-        f" {_format_version(oldest)}: use a newer ganger"
+        f"this backup has format version {claim.version}, this ganger reads version {VERSION}:"
+        " use a newer ganger"
     )
 
 

@@ -3,7 +3,6 @@
 import json
 import time
 from contextlib import closing, contextmanager
-from pathlib import Path
 
 import pytest
 from sqlalchemy import delete, select, update
@@ -16,7 +15,6 @@ from ganger.domain.reducer import fold
 from ganger.store.damage import remember_damage
 from ganger.store.engine import Store, open_store
 from ganger.store.errors import MarkedAsDamaged, StoreError
-from ganger.store.files.compression import first_line_of
 from ganger.store.log import EventLog
 from ganger.store.tables import events
 from ganger.store.verify import verify_log
@@ -245,7 +243,6 @@ def test_salvage_saves_the_intact_part_and_keeps_the_evidence(cluster, store, ga
     note = ganger("db", "backup", "--salvage", "saved").err
     assert loss in note
     assert "only in the damaged store" in note
-    assert json.loads(first_line_of(Path("saved")))["oldestRelease"] != "0.5.0"
     assert "restored 2 clusters" in ganger.out("--store", "new.db", "db", "restore", "saved")
     assert event_rows(store) == evidence
     assert ganger("--store", "new.db", "get", "nodes", "-o", "json").out == objects

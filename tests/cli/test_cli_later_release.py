@@ -152,6 +152,6 @@ def without_oldest_release(backup):
     with zstandard.open(backup, "rb") as file:
         first, *lines, _ = file.read().splitlines(keepends=True)
     header = json.loads(first)
-    assert (header.pop("oldestRelease"), header["version"]) == (str(LATER), 2)  # 0.5.0 refuses that version
+    assert (header.pop("oldestRelease"), header["version"]) == (str(LATER), 2)
     content = json.dumps(header | {"version": 1}).encode() + b"\n" + b"".join(lines)
     return content + json.dumps({"sha256": hashlib.sha256(content).hexdigest()}).encode() + b"\n"

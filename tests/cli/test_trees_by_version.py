@@ -3,10 +3,9 @@
 import json
 from pathlib import Path
 
-import msgspec
 import pytest
 
-from ganger.domain.state.snapshots.codec import _EncodedState, decode_state, encode_state
+from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from support.objects.worlds import a_composite, a_group, a_node, a_pod
 from support.running.observed import added, observed
 
@@ -114,17 +113,12 @@ def test_a_redacted_window_keeps_the_workloads_apart_and_hides_their_names(gange
 
 
 @pytest.mark.parametrize("objects", [TWO_WORKLOADS, [a_group(**OTHER_WORKLOAD)]], ids=["tree", "no tree"])
-def test_only_a_tree_adds_to_the_state_that_0_5_0_reads(folder, objects):
+def test_an_encoded_state_keeps_the_workloads_of_groups(folder, objects):
     objects = [each | {"spec": each["spec"] | {"preemptionPolicy": "Never"}} for each in objects]
     with observed(folder, added(*cluster_of(38, *objects))) as cluster:
         body = encode_state(cluster.state)
         restored = decode_state(body)
         assert (restored.groups, restored.composites) == (cluster.state.groups, cluster.state.composites)
-    without_workloads = msgspec.msgpack.encode(
-        msgspec.msgpack.decode(body)[: len(_EncodedState.__struct_fields__)]
-    )
-    assert (body != without_workloads) == bool(restored.composites)
-    assert encode_state(decode_state(without_workloads)) == without_workloads
 
 
 THRESHOLD = "scheduling policy's minimum threshold (5) cannot be satisfied: 4 scheduled, 1 unschedulable"

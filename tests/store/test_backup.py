@@ -179,7 +179,7 @@ def altered(old: bytes, new: bytes) -> Callable[[bytes], bytes]:
             "the log of one cluster, not a backup",
             id="log",
         ),
-        pytest.param(altered(b'"version":1}\n{"epoch"', b'"version":2}\n{"epoch"'), "version 2", id="newer"),
+        pytest.param(altered(b'"version":2}\n{"epoch"', b'"version":3}\n{"epoch"'), "version 3", id="newer"),
         pytest.param(cut, "cut off after line 8", id="without its end"),
         pytest.param(lambda backup: backup[:624], "cut off after line 4", id="cut in a line"),
         pytest.param(altered(b'"key":"k1"', b'"key":"k2"'), "was changed", id="a key"),

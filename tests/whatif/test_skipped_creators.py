@@ -1,8 +1,6 @@
 """`whatif` cannot tell if a skipped manifest may create all that a job lacks."""
 
 import pytest
-from msgspec import UNSET
-from msgspec.structs import replace
 
 from ganger.domain.events import KindListed
 from ganger.domain.kube.kinds import CLAIM_KINDS, NODE, PRIORITY_CLASS
@@ -74,14 +72,3 @@ def test_compute_domain_creates_only_the_template_that_it_names(tmp_path):
 def test_job_with_a_further_cause_would_still_not_start(tmp_path):
     manifest = job(2, 1, serviceAccountName="weave", priorityClassName="gone")
     assert verdicts(tmp_path, manifest, custom("weave")) == [False]
-
-
-def test_an_answer_without_the_parts_of_what_it_lacks_rules_out_no_creator(tmp_path):
-    result = answer_for(tmp_path, mounting("weave-link"))
-    older = replace(result, submitted=(replace(result.submitted[0], absent=UNSET),))
-
-    (doubted,) = with_doubts_from_skipped(older, [custom("weave")]).submitted
-
-    assert doubted.starts is None
-    assert "weave-link" in doubted.not_judged
-    assert with_doubts_from_skipped(older, [thing("v1", "Service", "weave-link")]) == older

@@ -37,10 +37,12 @@ from ganger.domain.state.stored_manifests import SpecCache
 FORMAT = 23
 """The newest version of the encoded form."""
 
-_GANG_TIMES_FORMAT = 22
-_PLAIN_FORMAT = 21
-"""The versions of States that need nothing of a newer one. 0.9.0 can read a log that begins with such a
-State, so a prune does not take away the way back to that release."""
+_PLAIN_FORMAT = 22
+"""The version of a State that needs nothing of `FORMAT`. 0.9.0 can read a log that begins with such a State,
+so a prune does not take away the way back to that release."""
+
+_FIRST_COMPARABLE_FORMAT = 21
+"""Since this version, the encoded State has only gained elements at its end."""
 
 SNAPSHOT_FORMAT = FORMAT + 2
 """The version of a store's snapshots; others are not used. It grows with `FORMAT`, but is two ahead, since it
@@ -104,43 +106,27 @@ class _EncodedState(msgspec.Struct, array_like=True, kw_only=True):
     jobs: dict[str, JobRecord] = {}
     ahead: dict[str, tuple[int, int]] = {}
     failures: dict[str, int] = {}
-
-
-class _EncodedStateWithWorkloads(_EncodedState, kw_only=True):
-    """Adds a last element that 0.5.0 skips. It is written only if it is not empty (decision 74)."""
-
     workloads: dict[str, str] = {}
     """`Group.workload` by the group's subject."""
-
-
-class _EncodedStateWithGangTimes(_EncodedStateWithWorkloads, kw_only=True):
-    """Adds the two last elements of version 22."""
-
     gated_preemptors: dict[str, int] = {}
     short_by_binding: dict[str, int | None] = {}
-
-
-class _WholeEncodedState(_EncodedStateWithGangTimes, kw_only=True):
-    """Adds the last element of version 23."""
-
     without_preemption_policy: list[str] = []
     """The subjects of the groups that lack it."""
 
 
 _encode = msgspec.msgpack.Encoder().encode
-_decode = msgspec.msgpack.Decoder(_WholeEncodedState).decode
+_decode = msgspec.msgpack.Decoder(_EncodedState).decode
+_elements_of = msgspec.msgpack.Decoder(list[msgspec.Raw]).decode
 
 
 def format_of(state: State) -> int:
-    """The version in which `state` is encoded: the oldest that can hold it."""
+    """The version in which `state` is encoded: that of the last release, if it can hold the State."""
     if (
         _subjects_without_preemption_policy(state)
         or any(state.nodes.facts(name).features != () for name in state.node_records)
         or any(pod.spec.shape.features for pod in state.pods.values())
     ):
         return FORMAT
-    if state.gpu.gated_preemptors or state.gpu.short_by_binding:
-        return _GANG_TIMES_FORMAT
     return _PLAIN_FORMAT
 
 
@@ -165,7 +151,17 @@ def encode_state(state: State) -> bytes:
     encoded.nodes = shortened(encoded.nodes)
     encoded.vacancies = shortened(encoded.vacancies)
     encoded.lost_replicas = shortened(encoded.lost_replicas)
+    if encoded.format == _PLAIN_FORMAT:  # 0.9.0 encodes the State again, and refuses it if the bytes differ
+        return _encode(msgspec.structs.astuple(encoded)[:-1])
     return _encode(encoded)
+
+
+def encodes_to(state: State, body: bytes, version: int) -> bool:
+    """Return True if `state` gives the elements that `body` has, or if `version` is too old to tell."""
+    if version < _FIRST_COMPARABLE_FORMAT:
+        return True
+    given, own = _elements_of(body), _elements_of(encode_state(state))
+    return given[1:] == own[1 : len(given)]  # the first is the version
 
 
 def copy_state(state: State) -> State:
@@ -184,9 +180,10 @@ def copy_state(state: State) -> State:
 
 
 def _to_encoded_state(state: State) -> _EncodedState:
+    groups = (*state.composites.values(), *state.groups.values())
     # Pods, groups and nodes keep their order, which is that of their arrival. Where the order of a dict only
     # shows which events led to it, it is sorted, so that equal States give equal bytes.
-    encoded = _EncodedState(
+    return _EncodedState(
         format=format_of(state),
         position=state.position,
         at=state.at,
@@ -212,31 +209,11 @@ def _to_encoded_state(state: State) -> _EncodedState:
         ahead=dict(sorted(state.gpu.ahead.items())),
         failures=dict(sorted(state.gpu.failures.items())),
         lost_replicas=dict(sorted(state.gpu.lost_replicas.items())),
+        workloads={group.subject: group.workload for group in groups if group.workload is not None},
+        gated_preemptors=dict(sorted(state.gpu.gated_preemptors.items())),
+        short_by_binding=dict(sorted(state.gpu.short_by_binding.items())),
+        without_preemption_policy=_subjects_without_preemption_policy(state),
     )
-    groups = (*state.composites.values(), *state.groups.values())
-    workloads = {group.subject: group.workload for group in groups if group.workload is not None}
-    gated = dict(sorted(state.gpu.gated_preemptors.items()))
-    short = dict(sorted(state.gpu.short_by_binding.items()))
-    # Use the shortest form that has everything, so that earlier releases can read as many windows as
-    # possible. They encode a window's State again, and refuse it if the bytes differ.
-    if lacking := _subjects_without_preemption_policy(state):
-        return _WholeEncodedState(
-            **msgspec.structs.asdict(encoded),
-            workloads=workloads,
-            gated_preemptors=gated,
-            short_by_binding=short,
-            without_preemption_policy=lacking,
-        )
-    if gated or short:
-        return _EncodedStateWithGangTimes(
-            **msgspec.structs.asdict(encoded),
-            workloads=workloads,
-            gated_preemptors=gated,
-            short_by_binding=short,
-        )
-    if workloads:
-        return _EncodedStateWithWorkloads(**msgspec.structs.asdict(encoded), workloads=workloads)
-    return encoded
 
 
 def decode_state(body: bytes) -> State:
@@ -313,7 +290,7 @@ def _decode_and_rebuild(
     return state
 
 
-def _load_records_of_gpu_policy(state: State, encoded: _EncodedStateWithGangTimes) -> None:
+def _load_records_of_gpu_policy(state: State, encoded: _EncodedState) -> None:
     state.gpu.vacancies = encoded.vacancies
     state.gpu.lost_replicas = encoded.lost_replicas
     state.gpu.gated_preemptors = encoded.gated_preemptors

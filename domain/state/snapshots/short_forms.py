@@ -1,6 +1,6 @@
 """Leaves the last element, `features`, out of each encoded Pod shape and node that has none.
 
-So a State without declared features has the bytes that earlier releases write (decision 74).
+So a State without declared features has the bytes that 0.9.0 writes (decision 74).
 """
 
 from typing import Any

@@ -1,5 +1,6 @@
 """A change of what a snapshot holds needs a new FORMAT. Otherwise old snapshots would decide differently."""
 
+import base64
 import enum
 import hashlib
 import json
@@ -9,7 +10,15 @@ import msgspec
 import pytest
 from msgspec import inspect
 
-from ganger.domain.state.snapshots.codec import FORMAT, LAYOUT_DIGEST, _WholeEncodedState
+from ganger.domain.state.snapshots.codec import (
+    FORMAT,
+    LAYOUT_DIGEST,
+    _EncodedState,
+    decode_state,
+    encode_state,
+    encodes_to,
+)
+from support.paths import DATA
 
 
 def _layout(part: Any, within: tuple[type, ...] = ()) -> Any:
@@ -45,11 +54,31 @@ def _digest(struct: type) -> str:
 
 
 def test_snapshot_struct_layout_matches_digest_pinned_for_its_format() -> None:
-    digest = _digest(_WholeEncodedState)
+    digest = _digest(_EncodedState)
     assert digest == LAYOUT_DIGEST, (
         f"A struct in the snapshots has changed. In codec.py, raise FORMAT to {FORMAT + 1}, and set "
         f"LAYOUT_DIGEST to {digest!r}. If a field of an array_like struct was only renamed, FORMAT can stay."
     )
+
+
+def _state_of_window(version: int) -> bytes:
+    lines = (DATA / "snapshots" / f"window-of-format-{version}.jsonl").read_text().splitlines()
+    return base64.b64decode(json.loads(lines[1])["start"]["state"])
+
+
+def test_a_state_of_the_last_release_is_encoded_to_the_same_bytes() -> None:
+    body = _state_of_window(22)
+    assert encode_state(decode_state(body)) == body
+
+
+@pytest.mark.parametrize("version", [21, 22])
+def test_a_state_that_has_a_node_twice_does_not_encode_to_its_bytes(version: int) -> None:
+    body = _state_of_window(version)
+    elements = msgspec.msgpack.decode(body)
+    elements[_EncodedState.__struct_fields__.index("nodes")] *= 2
+    forged = msgspec.msgpack.encode(elements)
+    assert encodes_to(decode_state(body), body, version)
+    assert not encodes_to(decode_state(forged), forged, version)
 
 
 def _nested(name: str, *fields: tuple[str, Any]) -> type:
