@@ -11,7 +11,6 @@ import enum
 from collections.abc import Iterable
 from functools import lru_cache
 from operator import attrgetter, methodcaller
-from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, Final, Literal
 
 import msgspec
@@ -410,10 +409,10 @@ class Group(_Namespaced, msgspec.Struct, gc=False):
         return None if self.parent is None else f"{self.namespace}/{self.parent}"
 
 
-Keys = dict[str, None] | MappingProxyType[str, None]
+Keys = dict[str, None] | frozendict[str, None]
 """Keys of Pods, in order."""
 
-NO_PODS: Final[Keys] = MappingProxyType({})
+NO_PODS: Final[Keys] = frozendict()
 """Shared by all groups without Pods in some `PodStage`."""
 
 

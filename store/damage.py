@@ -9,7 +9,6 @@ import logging
 import time
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import closing, contextmanager
-from types import MappingProxyType
 from typing import Final
 
 from ganger.domain.errors import CorruptLog
@@ -82,7 +81,7 @@ def mark_damage_in(
 
 
 def mark_suspected_damage(
-    store: Store, *, known: Mapping[str, DamageMark] = MappingProxyType({})
+    store: Store, *, known: Mapping[str, DamageMark] = frozendict()
 ) -> dict[str, DamageMark]:
     """Mark the new damage that reads of `store` have met. Return these marks, by the name of the cluster."""
     suspected = store.suspected_damage.copy()

@@ -7,7 +7,6 @@ same hashes.
 """
 
 from collections.abc import Iterable, Mapping
-from types import MappingProxyType
 from typing import Any
 
 import msgspec
@@ -35,7 +34,7 @@ class Writers(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Who created or deleted the object."""
 
 
-NO_WRITERS: Mapping[int, Writers] = MappingProxyType({})
+NO_WRITERS: Mapping[int, Writers] = frozendict()
 """The writers of a batch by the index of each event, if no writer is known."""
 
 

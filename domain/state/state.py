@@ -11,7 +11,6 @@ indexes of the queue. The methods here maintain the derived parts. `encode_state
 from collections import Counter, OrderedDict
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from copy import copy
-from types import MappingProxyType
 from typing import Any
 
 import msgspec
@@ -681,7 +680,7 @@ class State:
     def has_bound_pods(self, root: Group) -> bool:
         return any(self.members_of(leaf).bound for leaf in self.leaf_group_keys(root.kind, root.key))
 
-    def has_minimum(self, root: Group, more: Mapping[str, int] = MappingProxyType({})) -> bool:
+    def has_minimum(self, root: Group, more: Mapping[str, int] = frozendict()) -> bool:
         """Whether enough of a gang's Pods are on nodes to reach its minimum.
 
         `more` maps PodGroup keys to a positive or negative adjustment of their Pod count.

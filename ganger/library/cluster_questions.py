@@ -43,6 +43,7 @@ lazy from ganger.questions.requested_changes import (
     parse_node_changes,
     read_change_manifests,
 )
+lazy from ganger.replay.replay import replay
 lazy from ganger.replay.result import ReplayResult
 lazy from ganger.replay.snapshot_checker import snapshot_store_of
 lazy from ganger.replay.sources import StoredLog
@@ -339,8 +340,6 @@ class ClusterQuestions(NamesRightForm, ABC):
 
         With a `configuration`, which applies from `since` on, it has the first `difference` that this makes.
         """
-        from ganger.replay.replay import replay
-
         if configuration is None and since is not None:
             raise CannotDo(f"since: {since!r} needs a configuration")
         if configuration is not None and against_current:

@@ -241,10 +241,10 @@ def test_each_public_name_is_importable_typed_and_in_stability_docs():
         (REPO / "docs/reference/stability.md").read_text().partition("| `ganger` |")[2].partition("\n")[0]
     )
     typed = Path(library.__file__).read_text()
-    for name in library._MODULES:
+    for name in (*library.__all__, "open"):
         assert getattr(library, name).__name__ == name
         assert f"`{name}`" in promised
-        assert f"from {library._MODULES[name]} import {name} as {name}" in typed
+        assert f" import {name} as {name}" in typed
     assert not hasattr(library, "anything")
 
 

@@ -1,6 +1,8 @@
 """The names of `ganger.testing`, and what its builders and assertions take."""
 
 import re
+import subprocess
+import sys
 from importlib import import_module
 from pathlib import Path
 
@@ -20,16 +22,19 @@ def test_each_promised_name_imports_from_the_package_and_is_typed():
     promised = set(re.findall(r"`(\w+)`", "".join(rows))) - {"TestCase", "actions", "profiles"}
     assert promised == set(testing.__all__)
     typed = Path(testing.__file__).read_text()
-    for name, module in testing._MODULES.items():
+    for name in testing.__all__:
+        (module,) = re.findall(rf"from ganger\.testing\.(\w+) import {name} as {name}$", typed, re.MULTILINE)
         assert getattr(testing, name) is getattr(import_module(f"ganger.testing.{module}"), name)
-        assert f"from ganger.testing.{module} import {name} as {name}" in typed
     assert not hasattr(testing, "anything")
 
 
 @pytest.mark.parametrize("name", ["actions", "profiles"])
-def test_a_module_is_not_hidden_by_the_strategy_of_its_name(name, monkeypatch):
-    monkeypatch.delattr(testing, name)
-    assert getattr(testing, name) is import_module(f"ganger.testing.{name}")
+def test_a_module_is_not_hidden_by_the_strategy_of_its_name(name):
+    program = f"from ganger import testing; print(testing.{name}.__name__)"
+    done = subprocess.run(
+        [sys.executable, "-c", program], cwd=REPO, capture_output=True, check=True, text=True
+    )
+    assert done.stdout == f"ganger.testing.{name}\n"
 
 
 @pytest.mark.parametrize(

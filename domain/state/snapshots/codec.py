@@ -44,10 +44,10 @@ so a prune does not take away the way back to that release."""
 _FIRST_COMPARABLE_FORMAT = 21
 """Since this version, the encoded State has only gained elements at its end."""
 
-SNAPSHOT_FORMAT = FORMAT + 2
-"""The version of a store's snapshots; others are not used. It grows with `FORMAT`, but is two ahead, since it
-has also grown twice without a new encoding: snapshots up to 21 were folded without a check of the events'
-hashes, and those of 22 lack the Workloads of groups."""
+SNAPSHOT_FORMAT = FORMAT + 3
+"""The version of a store's snapshots; others are not used. It grows with `FORMAT`, but is three ahead, since
+it has also grown alone: snapshots up to 21 were folded without a check of the events' hashes, those of 22
+lack the Workloads of groups, and those of 25 leave out empty elements at their end."""
 
 LAYOUT_DIGEST = "7fc5503f8c406231"
 """A digest of the fields and types of all structs in this FORMAT. A test fails if one of them changes."""

@@ -20,7 +20,7 @@ lazy from ganger.questions.archives import display_name_of, rereadable_path
 lazy from ganger.questions.errors import CannotDo
 lazy from ganger.questions.open_cluster import build_caches_or_warn, open_configured_store
 lazy from ganger.store.catalog import stream_names
-lazy from ganger.store.engine import store_version
+lazy from ganger.store.engine import open_store, store_version, upgrade_store
 lazy from ganger.store.errors import BadBackup, StoreMissing
 lazy from ganger.store.files.backup import (
     BackedUpCluster,
@@ -158,8 +158,6 @@ def upgrade(settings: Settings, schema_only: bool, timeout: float) -> int:
     The exit code is 1 if a cluster rejects writes because its log is damaged. --schema-only does not check
     that.
     """
-    from ganger.store.engine import open_store, upgrade_store
-
     before, now = upgrade_store(settings.store, timeout_s=timeout)
     if before == now:
         print(f"{now} (up to date already)")

@@ -61,7 +61,7 @@ lazy from ganger.store.files.archive import export_log, may_be_archive
 lazy from ganger.store.files.compression import first_line_of
 lazy from ganger.store.files.importing import import_log
 lazy from ganger.store.verify import verify_log_start
-lazy from ganger.worker.clocks import VirtualClock
+lazy from ganger.worker.clocks import SystemClock, VirtualClock, now_ignoring_forward_jumps
 lazy from ganger.worker.cluster_view import ClusterView
 
 FILE = click.Path(path_type=Path)
@@ -196,8 +196,6 @@ def prune(settings: Settings, before: str, dry_run: bool) -> None:
     manifests and last decisions. Positions and the hash of the newest event do not change. Servers and
     recorders may keep running.
     """
-    from ganger.worker.clocks import SystemClock, now_ignoring_forward_jumps
-
     # `yesterday` counts from today, also if a wrong clock has dated the log later.
     before = resolve_local_time_by_clock(partial(datetime.now, UTC), before, "--before")
     with (

@@ -27,6 +27,7 @@ lazy from ganger.questions.archives import rereadable_path
 lazy from ganger.questions.manifest_files import read_configuration
 lazy from ganger.questions.open_cluster import open_log
 lazy from ganger.questions.replaying import moment_of_fork, replay_under, start_replay
+lazy from ganger.replay.replay import replay
 lazy from ganger.replay.result import ReplayResult
 lazy from ganger.replay.snapshot_checker import snapshot_store_of
 lazy from ganger.replay.sources import ArchivedLog, StoredLog
@@ -176,8 +177,6 @@ def _print_steps(steps: Iterator[Step], last_position: int, output: str | None) 
 
 
 def _replay_with_progress(settings: Settings, until: str | None, *, against_current: bool) -> ReplayResult:
-    from ganger.replay.replay import replay
-
     started = monotonic()
     with progress_bar("replaying") as bar:
         if settings.file is not None:

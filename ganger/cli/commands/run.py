@@ -17,6 +17,7 @@ lazy from ganger.history.history import require_attempt_payload
 lazy from ganger.interpreting.describing.event_summaries import describe_failure
 lazy from ganger.interpreting.describing.queue_listing import list_queue
 lazy from ganger.questions.open_cluster import open_for_writing
+lazy from ganger.worker.clocks import SystemClock, VirtualClock
 lazy from ganger.worker.cycle_worker import SERVER_LIMITS, VIRTUAL_TIME_LIMITS, Worker
 lazy from ganger.worker.pool import FATAL_ERRORS, Pool
 
@@ -39,8 +40,6 @@ def command(settings: Settings, until_settled: bool, virtual_time: bool) -> None
 def _run_simulated_scheduler(
     settings: Settings, ending: Shutdown, *, until_settled: bool, virtual_time: bool
 ) -> None:
-    from ganger.worker.clocks import SystemClock, VirtualClock
-
     virtual = VirtualClock(SystemClock().now()) if virtual_time else None
 
     def on_idle(due: int | None) -> None:

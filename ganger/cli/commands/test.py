@@ -13,6 +13,7 @@ from ganger.questions.notes import progress_bar
 from ganger.simulate.scenarios import Scenario, ScenarioReport, find_scenarios, run_scenario
 lazy from ganger.cli.atomic_write import protect_inputs_and_stores, write_atomically
 lazy from ganger.cli.file_kinds import TEST_REPORT
+lazy from ganger.store.engine import open_store
 
 KeywordMatcher = Callable[[str], bool]
 
@@ -121,8 +122,6 @@ def command(paths: tuple[Path, ...], wanted: KeywordMatcher, verbose: bool, juni
 
 
 def _run_scenarios(scenarios: Sequence[Scenario], *, verbose: bool) -> list[ScenarioReport]:
-    from ganger.store.engine import open_store
-
     reports = []
     with TemporaryDirectory() as folder, progress_bar("running") as bar:
         store = open_store(str(Path(folder) / "scenarios.db"), create=True, durable=False)

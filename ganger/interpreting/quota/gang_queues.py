@@ -4,12 +4,11 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from fractions import Fraction
 from functools import cached_property
-from types import MappingProxyType
 from typing import Final, NamedTuple
 
 ByResource = Mapping[str, int]
 
-_NOTHING: Final[ByResource] = MappingProxyType({})
+_NOTHING: Final[ByResource] = frozendict()
 
 
 class GangQueue(NamedTuple):
@@ -28,7 +27,7 @@ class GangQueue(NamedTuple):
     state: str = "Open"
     reported: ByResource = _NOTHING
     pool: str = ""
-    weights: Mapping[str, Fraction] = MappingProxyType({})
+    weights: Mapping[str, Fraction] = frozendict()
     priority: int = 100
     created: str = ""
     preempt_after: int | None = None

@@ -26,6 +26,7 @@ from ganger.why.outlook.past_rivals import (
     rivals_in_kueue,
     spare_quota,
 )
+lazy from ganger.why.blame.search import CUT_SHORT, blame_of
 
 __all__ = [
     "MAX_FOLLOWED_EVENTS",
@@ -48,8 +49,6 @@ __all__ = [
 
 def search_for_changes(case: Case, findings: list[Finding]) -> Blame:
     """Return the blame, without the limits of gaps and prunes, which a story already names."""
-    from ganger.why.blame.search import CUT_SHORT, blame_of
-
     budget = SearchBudget(None)
     budget.scale_to_cluster(case.state)
     try:

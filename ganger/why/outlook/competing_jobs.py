@@ -24,6 +24,7 @@ from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.outlook.later_copies import copy_after_running_jobs
 lazy from ganger.interpreting.quota.gang_queues import GangQueues, QueuedGang
 lazy from ganger.interpreting.quota.objects import KueueWorkload, total_request
+lazy from ganger.interpreting.quota.order import queue_sort_key as kueue_sort_key
 lazy from ganger.interpreting.quota.stop_reasons import cluster_queue_of, workload_stop_reasons
 lazy from ganger.why.case.kueue.queued_workload import QueuedWorkload
 lazy from ganger.why.checks.queue.kai import KaiQueueCheck
@@ -149,8 +150,6 @@ def scarcest_resource(queued: QueuedWorkload) -> str | None:
 
 def _competitors_in_kueue(queued: QueuedWorkload) -> CompetingJobs | None:
     """Return the competitors in the ClusterQueue; None with fair sharing, whose order needs past usage."""
-    from ganger.interpreting.quota.order import queue_sort_key
-
     objects, queue, resource = queued.objects, queued.queue, scarcest_resource(queued)
     if queue is None or resource is None or queue.admission_mode != "NoAdmissionFairSharing":
         return None
@@ -177,8 +176,8 @@ def _competitors_in_kueue(queued: QueuedWorkload) -> CompetingJobs | None:
             if not any(workload_stop_reasons(objects, each)) and competes_for_quota(each):
                 yield each
 
-    place, others = queue_sort_key(queued.workload), sorted(waiting_competitors(), key=queue_sort_key)
-    ahead = [*queued.admission.blocked_by, *(each.key for each in others if queue_sort_key(each) < place)]
+    place, others = kueue_sort_key(queued.workload), sorted(waiting_competitors(), key=kueue_sort_key)
+    ahead = [*queued.admission.blocked_by, *(each.key for each in others if kueue_sort_key(each) < place)]
     return CompetingJobs.without_duplicates(
         map(queued.job_of, ahead), (queued.job_of(each.key) for each in others)
     )

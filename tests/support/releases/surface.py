@@ -149,8 +149,7 @@ def python_names(docs: Path) -> dict[str, str | None]:
     if "ganger.testing" in text:  # the page shows these two without their module
         names |= {f"ganger.replay.replay:{name}" for name in ("ArchivedLog", "StoredLog")}
         for package in ("ganger", "ganger.testing"):
-            lazy_names = getattr(import_module(package), "_MODULES", ())
-            names |= {f"{package}:{name}" for name in lazy_names if name in words}
+            names |= {f"{package}:{name}" for name in import_module(package).__all__ if name in words}
     names |= {f"ganger:{name}" for name in re.findall(r"`ganger\.(open|[A-Z]\w+)\b", text)}
     for name in [name for name in names if inspect.isclass(resolve_name(name))]:
         bases = [base for base in resolve_name(name).__mro__ if base.__module__.startswith("ganger")]

@@ -13,6 +13,7 @@ from ganger.interpreting.workloads.jobs.readers.batch import BatchJobReader
 from ganger.interpreting.workloads.undeclared_kinds import job_kinds_in
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.job_edits import describe_minimum_source, lower_minimum_at_source_remedy
+lazy from ganger.why.checks.runner import findings_of
 
 
 def with_cause_of_missing_members(case: Case, group: Group, finding: Finding) -> Finding:
@@ -22,8 +23,6 @@ def with_cause_of_missing_members(case: Case, group: Group, finding: Finding) ->
     """
     if not case.level or case.shared is not None:
         return finding
-    from ganger.why.checks.runner import findings_of
-
     own = {part.ref for part in case.job.parts}
     for job in _jobs_naming_group(case, group):
         findings = () if job in own else findings_of(case.for_other_job(job))
