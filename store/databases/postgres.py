@@ -50,16 +50,15 @@ AND datname = current_database() AND usename = current_user
 AND state = 'active' AND wait_event_type = 'Client'
 AND state_change < clock_timestamp() - make_interval(secs => %s)
 AND pid IN (SELECT pid FROM pg_locks JOIN unnest(%s::text[]) AS name ON relation = to_regclass(name))
-AND (application_name = '{APPLICATION_NAME}' AND query ~ 'stream_id' OR pid IN (
+AND pid IN (
     SELECT pid FROM pg_locks WHERE (locktype, classid, objid, objsubid) = ('advisory', 0, {SESSION_MARK}, 1)
-))
+)
 """
 """Ends the paused sessions of ganger that have locked a table of this store, and block another session.
 
 `idle_in_transaction_session_timeout` ends a transaction whose process was paused between two statements.
-No timeout of the server ends one that was paused while it sent or received rows (COPY). Older releases have
-no `SESSION_MARK`, and are known by name and statement. The name alone proves nothing: PgBouncer leaves it in
-a session for the next client that gives no name."""
+No timeout of the server ends one that was paused while it sent or received rows (COPY).
+The name of a session proves nothing: PgBouncer leaves it there for the next client that gives no name."""
 
 log = logging.getLogger("ganger.store")
 
