@@ -174,6 +174,8 @@ class State:
             "jobs": self.gpu.jobs,
             "ahead": self.gpu.ahead,
             "failures": self.gpu.failures,
+            "gated_preemptors": self.gpu.gated_preemptors,
+            "short_by_binding": self.gpu.short_by_binding,
         }
 
     def needed_positions(self) -> set[int]:

@@ -34,8 +34,7 @@ def test_states_at_one_position_are_equal_exactly_if_their_snapshots_are(one, ot
 
 def test_equality_compares_each_part_of_a_snapshot():
     in_groups = {"workloads", "without_preemption_policy"}
-    not_compared = {"format", "specs", "kept", "gated_preemptors", "short_by_binding"}
-    encoded = set(codec._EncodedState.__struct_fields__) - not_compared - in_groups
+    encoded = set(codec._EncodedState.__struct_fields__) - {"format", "specs", "kept"} - in_groups
     assert State().contents().keys() == encoded | {"other_objects"}
 
 
