@@ -199,6 +199,6 @@ network-plugin-missing:
     exit: 0
 kubelet-stops:
   - node: kill -STOP $KUBELET
-  - {job: {}, until: [Pod bound Pending], says: [the kubelet has reported nothing yet]}
+  - {job: {}, until: [Pod bound Pending], says: [the kubelet has not reported a Pod status yet]}
   - {until: [Node .*NodeStatusUnknown], says: [not ready, $NODE]}
   - {node: kill -CONT $KUBELET, until: [Pod bound Running, Node .*KubeletReady], says: [has started], exit: 0}
