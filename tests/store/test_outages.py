@@ -137,20 +137,7 @@ def test_a_writer_that_is_paused_while_it_copies_is_passed_by(
     assert any(line.startswith(f"ended the PostgreSQL session {pid} ") for line in caplog.messages)
 
 
-@pytest.mark.usefixtures("quick_checks")
-def test_a_paused_writer_of_an_older_release_is_passed_by(postgres_store: Store, postgres_url: str) -> None:
-    """Its sessions have no mark."""
-    with (
-        closing(psycopg.connect(postgres_url.replace("+psycopg", ""), application_name="ganger")) as older,
-        Subscriber(postgres_store, "default"),
-        pytest.raises(psycopg.OperationalError),
-        paused_copy(older),
-    ):
-        EventLog(postgres_store, "default").append([draft()], at=1)
-    assert EventLog(postgres_store, "default").head().position == 1
-
-
-@pytest.mark.slow(one_in=5)
+@pytest.mark.slow(one_in=6)
 @pytest.mark.usefixtures("quick_checks")
 @pytest.mark.parametrize(
     ("name", "place"),
@@ -158,6 +145,7 @@ def test_a_paused_writer_of_an_older_release_is_passed_by(postgres_store: Store,
         ("loader", "this store"),
         ("loader", "another schema"),
         ("loader", "another database"),
+        ("ganger", "this store"),
         ("ganger", "another schema"),
         ("ganger", "another database"),
     ],
