@@ -5,7 +5,7 @@ Two programs with the same rules decide the same, whatever their versions (decis
 
 import re
 
-VERSION = "0.9.0"
+VERSION = "0.10.0"
 RULES = 13
 """Raise it with each change after which a log of the last release would be decided differently.
 

@@ -2,5 +2,5 @@
 apiVersion: v2
 name: ganger
 description: Schedules gangs of Pods, and tells why one did not start
-version: 0.9.0
-appVersion: 0.9.0
+version: 0.10.0
+appVersion: 0.10.0

@@ -6,7 +6,7 @@ labels:
   - pairs: {app.kubernetes.io/name: ganger}
     includeSelectors: true
 images:
-  - {name: ganger, newTag: 0.9.0}
+  - {name: ganger, newTag: 0.10.0}
 resources:
   - ../base
   - scheduler.yaml

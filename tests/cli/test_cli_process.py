@@ -64,8 +64,8 @@ def as_yaml(*manifests: Manifest) -> str:
 @pytest.mark.parametrize(
     ("words", "code", "out", "err"),
     [
-        pytest.param(["version"], 0, "ganger 0.9.0\n", "", id="yes"),
-        pytest.param(["--version"], 0, "ganger 0.9.0\n", "", id="yes, as an option"),
+        pytest.param(["version"], 0, "ganger 0.10.0\n", "", id="yes"),
+        pytest.param(["--version"], 0, "ganger 0.10.0\n", "", id="yes, as an option"),
         pytest.param(["why", "pod", "held"], 1, "Pod default/held is Gated", "", id="no"),
         pytest.param(["get", "pod", "x"], 2, "", 'error: pods "x" not found\n', id="failure"),
         pytest.param(

@@ -96,7 +96,7 @@ def test_metrics_count_scheduling_attempts_and_pending_pods_by_queue(api: Api) -
         "scheduler_cache_size nodes": 1,
         "scheduler_cache_size pods": 6,
         "ganger_log_position": api.served.cluster.log.head().position,
-        "ganger_build_info 0.9.0": 1,
+        "ganger_build_info 0.10.0": 1,
         "ganger_policy_info kube-scheduler": 1,
     }
 
