@@ -381,5 +381,6 @@ def _ensure_write_ahead_log(store: Store) -> None:
 def _upgrade_schema(store: Store, *, timeout_s: float) -> None:
     store.require_writable()
     _ensure_write_ahead_log(store)
+    schema_revision.import_for_upgrade()
     migrate = partial(schema_revision.upgrade, where=store.where)
     run_when_unlocked(store.backend, migrate, translated_errors=store.translated_errors, timeout_s=timeout_s)

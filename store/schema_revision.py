@@ -1,9 +1,10 @@
 """The revision of a store's tables, their upgrade, and reading older tables without an upgrade.
 
-Alembic is slow to import and seldom needed, so functions import it.
+Alembic is slow to import and seldom needed, so its imports are lazy.
 """
 
 from collections.abc import Sequence
+from importlib import import_module
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -95,6 +96,12 @@ def read_store_version(connection: Connection, where: str) -> StoreVersion:
 
 def _has_migration(revision: str) -> bool:
     return any(script.revision == revision for script in _alembic_scripts().walk_revisions())
+
+
+def import_for_upgrade() -> None:
+    """Import all that `upgrade` needs. On a slow processor, its transaction would time out meanwhile."""
+    _alembic_scripts().get_current_head()
+    import_module("ganger.domain.state.snapshots.codec")
 
 
 def upgrade(connection: Connection, where: str) -> None:

@@ -3,6 +3,7 @@
 import os
 import re
 import sqlite3
+import subprocess
 import sys
 from collections.abc import Callable
 from contextlib import closing, nullcontext
@@ -152,6 +153,29 @@ def test_database_server_schema_is_upgraded_only_by_explicit_upgrade(bare_postgr
     assert upgrade_store(bare_postgres_url) == (REVISION, REVISION)
     assert store_version(bare_postgres_url).revision == REVISION
     open_store(bare_postgres_url, create=False).close()
+
+
+_PRINT_IMPORTS_OF_UPGRADE = """
+import sys
+from ganger.store import engine, schema_revision
+
+def upgrade(connection, where, upgrade=schema_revision.upgrade):
+    before = set(sys.modules)
+    upgrade(connection, where)
+    print(*set(sys.modules) - before)
+
+schema_revision.upgrade = upgrade
+engine.upgrade_store(sys.argv[1])
+"""
+
+
+@pytest.mark.slow
+def test_no_large_library_is_imported_in_the_transaction_of_an_upgrade(bare_postgres_url: str) -> None:
+    """On a throttled processor, that takes longer than PostgreSQL lets a transaction be idle."""
+    command = [sys.executable, "-c", _PRINT_IMPORTS_OF_UPGRADE, bare_postgres_url]
+    imported = subprocess.run(command, capture_output=True, check=True, text=True).stdout.split()
+    assert store_version(bare_postgres_url).revision == REVISION
+    assert [name for name in imported if name.startswith(("alembic", "mako", "numpy"))] == []
 
 
 def test_store_version_raises_for_missing_file_and_is_current_after_upgrade(tmp_path: Path) -> None:
