@@ -41,9 +41,9 @@ def error_threads(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     """The name of the thread that made each field error."""
     threads: list[str] = []
 
-    def make_error(reason: str, message: str, field: str) -> FieldError:
+    def make_error(*fields: str) -> FieldError:
         threads.append(threading.current_thread().name)
-        return FieldError(reason, message, field)
+        return FieldError(*fields)
 
     monkeypatch.setattr(faults, "FieldError", make_error)
     return threads
