@@ -47,8 +47,8 @@ lazy from ganger.why.answer.explanation import Explanation as Explanation
 
 TYPE_CHECKING = False  # `typing` would be one more import
 if not TYPE_CHECKING:  # else a type checker would accept any name
-    # A star must not hide Python's own `open`.
-    __all__ = [name for name in dir() if name[0] != "_" and name not in ("open", "TYPE_CHECKING")]
+    # A star must not hide Python's own `open`. Under pytest, this module also has names that begin with `@`.
+    __all__ = [name for name in dir() if name[0].isalpha() and name not in ("open", "TYPE_CHECKING")]
 
     def __getattr__(name: str) -> object:
         if name in ("asgi", "models", "testing"):

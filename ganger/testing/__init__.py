@@ -47,4 +47,5 @@ lazy from ganger.testing.strategies import priority_classes as priority_classes
 lazy from ganger.testing.strategies import trees as trees
 
 if not TYPE_CHECKING:  # a type checker cannot evaluate this, and goes by the imports
-    __all__ = [name for name in dir() if not name.startswith(("_", "TYPE_CHECKING"))]
+    # Under pytest, this module also has names that begin with `@`.
+    __all__ = [name for name in dir() if name[0].isalpha() and name != "TYPE_CHECKING"]
