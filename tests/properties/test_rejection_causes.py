@@ -105,6 +105,7 @@ def assert_is_headline(cause, answer):
 @settings(max_examples=rounds(2, full=30), phases=[Phase.explicit, Phase.generate])  # seeds do not shrink
 @given(seed=st.integers(0))
 @example(seed=483002)  # first all nodes are cordoned, then only some
+@example(seed=2164044)  # a cordon is lifted and set again between two attempts
 def test_causes_agree_with_why_in_all_pages_and_counts(new_log, is_pruned, seed):
     random = Random(seed)
     cluster = play(new_log(), random)
@@ -143,15 +144,34 @@ def assert_is_same_in_all_pages_and_counts(cluster, items, random):
 
 
 def waits_in(cluster, items):
-    """Yield the rejections in a row of each gang that have one cause, with no start or deletion between."""
+    """Yield the rejections in a row of each gang that have one cause.
+
+    A start or a deletion ends such a row. So does a change of a node after which `why` has another cause,
+    even if the gang is not tried before the first cause returns.
+    """
+    events = list(cluster.log.read(items[0].position))
+    last_at = {each.at: each.position for each in events}
+    after_node_changes = {last_at[each.at] for each in events if each.type.startswith("Node")}
 
     def key_of(item):
         earlier = cluster.log.history(item.gang, until=item.position)
         ends = sum(each.type in ("PodBound", "PodDeleted") for each in earlier)
         return item.gang, ends, item.cause.code, item.cause.outlook
 
-    for _, wait in groupby(sorted(items, key=lambda item: item.gang), key_of):
-        yield list(wait)
+    def has_other_cause_between(earlier, later):
+        positions = (each for each in after_node_changes if earlier.position < each < later.position)
+        answers = (why_at(cluster, later.gang, each) for each in positions)
+        cause = later.cause.code, later.cause.outlook
+        return any((each.findings[0].code, each.outlook) != cause for each in answers)
+
+    for _, (first, *others) in groupby(sorted(items, key=lambda item: item.gang), key_of):
+        wait = [first]
+        for item in others:
+            if has_other_cause_between(wait[-1], item):
+                yield wait
+                wait = []
+            wait.append(item)
+        yield wait
 
 
 def record_jobs_without_groups(log, random):
