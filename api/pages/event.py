@@ -12,7 +12,7 @@ from ganger.api.pages.frame import KINDS_WITH_PAGES, At, PageFrame, QuestionPage
 from ganger.api.pages.links import ROOT
 from ganger.api.routers.rejections import make_examiner
 from ganger.api.served_cluster import ExistingCluster, ServedCluster
-from ganger.api.tenants.answers import make_visibility_predicate, visible_event
+from ganger.api.tenants.answers import visible_event
 from ganger.api.url_parameters import Position, state_as_of
 from ganger.audit.rejections import rejection_of_event
 from ganger.domain.errors import Expired
@@ -94,14 +94,12 @@ def _explain_rejection(request: Request, served: ServedCluster, stored: StoredEv
         rejection = rejection_of_event(served.cluster, stored, examiner)
     if rejection is None or not (cause := rejection.cause):
         return None
-    origins, sees = GroupOrigins(served.cluster), make_visibility_predicate(request)
-    renamed = partial(origins.replace_kinds_in, namespace=rejection.namespace, sees=sees)
     return _PlainCause(
-        gang=renamed(format_subject(rejection.gang)),
+        gang=format_subject(GroupOrigins(served.cluster).real_subject(rejection.gang)),
         outcome=outcome_label(rejection),
         is_stuck=cause.outlook is Outlook.STUCK,
-        text=renamed(rejection.cause_text),
-        further_fact=renamed(cause.further_fact or ""),
+        text=rejection.cause_text,
+        further_fact=cause.further_fact or "",
     )
 
 

@@ -344,13 +344,6 @@ class ObjectLinker:
         ref = Ref.parse(subject)
         return self.links.of(f"{POD_GROUP.name}/{ref.key}" if ref.kind == WORKLOAD.name else subject)
 
-    def renamed(self, text: str, namespace: str | None = None) -> str:
-        """Replace the kinds of groups in `text` with the kinds that the cluster uses, such as Workload.
-
-        Names without a namespace are looked up in `namespace`, or else in that of the page.
-        """
-        return self.titles.replace_kinds_in(text, namespace or Ref.parse(self.own).namespace)
-
     def sentence(self, text: str, subjects: Iterable[str] = (), namespace: str | None = None) -> Markup:
         """Return `text` as HTML with links to `subjects`, and `8 GPUs` for `8 nvidia.com/gpu`."""
         return self.linked(shorten_gpu_amounts(text), subjects, namespace)
@@ -358,7 +351,6 @@ class ObjectLinker:
     def linked(self, text: str, subjects: Iterable[str] = (), namespace: str | None = None) -> Markup:
         """Return `text` as HTML, with a link at each mention of one of `subjects` or of a ClusterQueue."""
         home = namespace or Ref.parse(self.own).namespace
-        text = self.renamed(text, home)
         targets = {
             words: self.page_of(subject)
             for subject in subjects

@@ -63,7 +63,8 @@ def log(
         start = max(batch_start(cluster.log, after + 1) - 1, begin)
     rows = []
     if start < end:
-        view = LogView(cluster.log.get, partial(visible_event, request), make_visibility_predicate(request))
+        visible, sees = partial(visible_event, request), make_visibility_predicate(request)
+        view = LogView(cluster.log.get, visible, sees, page.names.titles.real_subject)
         for step in fold_steps(cluster.state_at(start), cluster.log.read(start), view):
             rows.append(_row_of(step))
             is_full = after is not None and _is_full(len(rows), step.last_position - start)

@@ -114,6 +114,10 @@ def always_visible(subject: str) -> bool:
     return True
 
 
+def as_logged(subject: str) -> str:
+    return subject
+
+
 class TenantView(ABC):
     """The function `sees` for a user of a server who may not see all namespaces."""
 
@@ -131,10 +135,14 @@ class TenantView(ABC):
 
 
 class Audience(NamedTuple):
-    """The reader of a message: the namespace they asked about, and a test of which objects they may see."""
+    """The reader of a message: the namespace they asked about, and a test of which objects they may see.
+
+    `real_subject` returns a subject of the log with the kind that the reader finds in the cluster.
+    """
 
     namespace: str = ""
     sees: Callable[[str], bool] = always_visible
+    real_subject: Callable[[str], str] = as_logged
 
     @classmethod
     def for_tenant(cls, namespace: str) -> Audience:
@@ -198,11 +206,15 @@ class Audience(NamedTuple):
             return " and ".join(self._render_refs_grouped_by_kind(part.refs))
         if not self.sees(part.subject):
             return _describe_in_other_namespace(part.kind, 1)
-        return f"{part.kind} {part.name if part.namespace == self.namespace else part.key}"
+        return f"{self._kind_of(part)} {part.name if part.namespace == self.namespace else part.key}"
+
+    def _kind_of(self, ref: Ref) -> str:
+        """The kind in the cluster would tell something about an object that the reader may not see."""
+        return Ref.parse(self.real_subject(ref.subject)).kind if self.sees(ref.subject) else ref.kind
 
     def _render_refs_grouped_by_kind(self, refs: Sequence[Ref]) -> Iterator[str]:
-        for kind, count in Counter(ref.kind for ref in refs).items():
-            if keys := [ref.key for ref in refs if ref.kind == kind and self.sees(ref.subject)]:
+        for kind, count in Counter(map(self._kind_of, refs)).items():
+            if keys := [ref.key for ref in refs if self._kind_of(ref) == kind and self.sees(ref.subject)]:
                 yield f"{by_count(len(keys), kind, plural(kind))} {first_few(keys)}"
             if count > len(keys):
                 yield _describe_in_other_namespace(kind, count - len(keys))

@@ -35,6 +35,7 @@ from ganger.counterfactuals.search_budget import BudgetExhausted
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.phrase import Audience, Ref, always_visible
 from ganger.domain.kube.times import rfc3339_micro
+from ganger.history.group_origins import GroupOrigins
 from ganger.history.recent_versions import WEEK_US
 from ganger.history.times.moments import Moment, log_start_time
 from ganger.interpreting.describing.figures.references import LogMoment
@@ -175,6 +176,7 @@ class ChangesSearch:
         self._position = position
         self._with_harmless = with_harmless
         self._sees = sees
+        self._origins = GroupOrigins(cluster)
         self._skipped: dict[int, DamagedEvent] = {}
         with skipping_damage(), keeping_skips_in(self._skipped):
             self._end = case_at_end(cluster, since, until)
@@ -191,7 +193,7 @@ class ChangesSearch:
 
     def run(self, is_late: Callable[[], bool], on_progress: OnProgress) -> Draft:
         """Search until `is_late` returns True. `on_progress` is never called while a lock is held."""
-        search = HarmSearch(self._sees, is_late, on_progress)
+        search = HarmSearch(self._sees, is_late, on_progress, self._origins.real_subject)
         with skipping_damage(), keeping_skips_in(self._skipped):
             operations = _read_operations(self._end, self._oldest_change_time(), search)
             found = self._found = _Found(self._period_of(operations), operations, [])
@@ -204,7 +206,9 @@ class ChangesSearch:
 
     def answer_so_far(self) -> Draft:
         """Return the victims that were found so far, without remedies. Nothing counts as harmless yet."""
-        search = HarmSearch(self._sees, lambda: True, lambda what, done, total: None)
+        search = HarmSearch(
+            self._sees, lambda: True, lambda what, done, total: None, self._origins.real_subject
+        )
         search.was_cut_short = True
         search.sentences.append(_NOT_FINISHED)
         found = self._found
@@ -457,7 +461,7 @@ def _build_answer(
 
 def _render_account(account: _Account, search: HarmSearch, *, in_full: bool = False) -> ListedOperation:
     operation = account.operation
-    shown = render_operation(operation, Audience("", search.sees))
+    shown = render_operation(operation, Audience("", search.sees, search.real_subject))
     order = list(JobHarm)
     victims = sorted(account.victims.values(), key=lambda each: (order.index(each.harm), each.job.key))
     is_tested = account.is_tested(search)
@@ -494,7 +498,7 @@ def _edited_labels(changes: Iterable[Change]) -> tuple[str, ...]:
 
 
 def _render_victim(victim: Victim, search: HarmSearch, *, with_remedy: bool = False) -> HurtJob:
-    audience = Audience(victim.job.namespace, search.sees)
+    audience = Audience(victim.job.namespace, search.sees, search.real_subject)
     remedy = None
     if with_remedy and victim.first_remedy is not None:
         with search.examining(victim.job):

@@ -10,7 +10,7 @@ from ganger.changes.items import JobHarm
 from ganger.counterfactuals.search_budget import BudgetExhausted, SearchBudget
 from ganger.domain.events import NotWatched
 from ganger.domain.events.envelope import canonical_json
-from ganger.domain.kube.phrase import Phrase, Ref
+from ganger.domain.kube.phrase import Phrase, Ref, as_logged
 from ganger.domain.kube.times import LATEST
 from ganger.domain.kube.wording import first_few
 from ganger.domain.objects import Group, Pod
@@ -84,8 +84,10 @@ class HarmSearch:
         sees: Callable[[str], bool],
         is_late: Callable[[], bool],
         on_progress: OnProgress,
+        real_subject: Callable[[str], str] = as_logged,
     ) -> None:
         self.sees = sees
+        self.real_subject = real_subject
         self.is_late = is_late
         self.on_progress = on_progress
         self.sentences: list[str] = []

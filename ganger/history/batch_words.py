@@ -65,8 +65,9 @@ class _SharedLine:
 class BatchWords:
     """Collects the events of one batch. Add each event before it is folded into `state`."""
 
-    def __init__(self, state: State, event_at: EventAt) -> None:
+    def __init__(self, state: State, event_at: EventAt, real_subject: Callable[[str], str]) -> None:
         self._state = state
+        self._real_subject = real_subject
         self._event_at = event_at
         self.decisions: dict[int, ev.GroupAttempted | ev.Advised] = {}
         """The attempts and the advice, by position."""
@@ -81,12 +82,13 @@ class BatchWords:
             self.decisions[stored.position] = payload
             self._lines[stored.position] = self._describe_decision(payload)
         elif words := self._describe_object(stored, payload):
+            words = words._replace(subject=self._real_subject(words.subject))
             line = self._line_for(words, stored.position)
             line.keys.append(words.subject.partition("/")[2])
             if node := getattr(payload, "node", None):
                 line.nodes[node] = None
         else:
-            self._lines[stored.position] = summarize_event(payload, "")
+            self._lines[stored.position] = summarize_event(payload, "", real_subject=self._real_subject)
 
     def lines(self, remarks: Mapping[int, str]) -> list[str]:
         """Return the lines. That of an event in `remarks`, which is by position, ends with the remark."""

@@ -10,6 +10,7 @@ from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, Kind, find_kind, not_found_error
 from ganger.domain.kube.phrase import Ref, always_visible
 from ganger.domain.kube.wording import first_few
+from ganger.history.group_origins import GroupOrigins
 from ganger.history.history import HistoryEntry, recording_gap_entries, stored_events_of, to_history_entries
 from ganger.history.lives import ObjectLife, descendant_group_events, log_subject_of_job, split_history_by_uid
 from ganger.history.lookup.find import with_date_of_cut
@@ -168,7 +169,10 @@ class Excerpt:
     ) -> Iterator[HistoryEntry]:
         """Yield a readable entry for each event that `is_shown` and each recording gap, oldest first."""
         events = filter(is_shown, self.events())
-        own = to_history_entries(events, self.ref.subject, self.cluster.event, self.cluster, sees)
+        real_subject = GroupOrigins(self.cluster).real_subject
+        own = to_history_entries(
+            events, self.ref.subject, self.cluster.event, self.cluster, sees, real_subject
+        )
         gaps = self.gap_entries(self.subjects[0]) if self.subjects else []
         return heapq.merge(own, gaps, key=lambda entry: entry.position)
 

@@ -35,7 +35,7 @@ from ganger.domain.events import (
 from ganger.domain.events.envelope import decode_line
 from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, Kind
-from ganger.domain.kube.phrase import always_visible
+from ganger.domain.kube.phrase import always_visible, as_logged
 from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.domain.objects import POD_SCHEDULED
 from ganger.domain.state.stored_manifests import read_pod, read_status
@@ -133,12 +133,14 @@ def to_history_entries(
     event_at: Callable[[int], Event],
     cluster: ClusterView | None = None,
     sees: Callable[[str], bool] = always_visible,
+    real_subject: Callable[[str], str] = as_logged,
 ) -> Iterator[HistoryEntry]:
     """Convert stored log events to the history entries of one object.
 
     Repeats of the same verdict by another scheduler are dropped, and so are changes of status counters. The
     callback `event_at` reads the event at a log position. `cluster` is used to look up preemptors, the
-    reasons of a gang's members, and the object's version before `events`.
+    reasons of a gang's members, and the object's version before `events`. `real_subject` is that of
+    `GroupOrigins`.
 
     Some descriptions depend on earlier events, and a page can begin anywhere. So whoever adds such a
     description must make `outlines.Outline` know the events that it depends on.
@@ -163,7 +165,9 @@ def to_history_entries(
                 summary = "" if change.is_noise else change.text
                 reason = change.reason
             case VerdictObserved():
-                summary = _summarize_verdict(payload, subject, last_verdicts)
+                summary = ""
+                if _is_new_verdict(payload, last_verdicts):
+                    summary = summarize_event(payload, subject, real_subject=real_subject)
                 if summary and cluster is not None and payload.subject == subject:
                     summary += _member_reason_suffix(cluster.log, stored, payload)
             case NodeUpdated(deletion=None) if fields == []:  # none of the compared fields has changed
@@ -174,23 +178,20 @@ def to_history_entries(
                 with left_out_if_unreadable():
                     summary = summarize_event(payload, subject, findings_at(position))
             case _:
-                summary = summarize_event(payload, subject, changed=() if fields is None else fields)
+                summary = summarize_event(payload, subject, changed=fields or (), real_subject=real_subject)
                 if not summary:
                     summary = "changed"
         if summary:  # an empty summary drops the event
             yield _build_entry(stored, summary, sole_writer(event, fields), reason)
 
 
-def _summarize_verdict(
-    verdict: VerdictObserved, subject: str, last_verdicts: dict[tuple[str, str], tuple[str, str]]
-) -> str:
-    """Describe a verdict and note it in `last_verdicts`; return "" if it repeats the last verdict."""
+def _is_new_verdict(verdict: VerdictObserved, last_verdicts: dict[tuple[str, str], tuple[str, str]]) -> bool:
+    """Note a verdict in `last_verdicts`, and return False if it repeats the last one."""
     about = (verdict.subject, verdict.condition)
     words = (verdict.status, verdict.message)
-    if last_verdicts.get(about) == words:
-        return ""
+    is_new = last_verdicts.get(about) != words
     last_verdicts[about] = words
-    return summarize_event(verdict, subject)
+    return is_new
 
 
 def _member_reason_suffix(log: LogReader, stored: StoredEvent, verdict: VerdictObserved) -> str:

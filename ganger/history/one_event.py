@@ -9,6 +9,7 @@ from ganger.domain import events as ev
 from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.state.read_objects import REPORT_KINDS
+from ganger.history.group_origins import GroupOrigins
 from ganger.history.history import to_history_entries
 from ganger.history.updates import version_in
 from ganger.interpreting.admission.configuration.write import dump_configuration
@@ -109,16 +110,17 @@ def _summarize(
     payload = _decode(stored).payload
     if isinstance(payload, ev.ObjectGone) and payload.kind in REPORT_KINDS:
         return summarize_event(payload, ""), None
+    real_subject = GroupOrigins(cluster).real_subject
     subject = ""  # a line names every object but the subject of its history
     lead = ""
     if isinstance(payload, ev.GroupAttempted | ev.Advised):
         subject = payload.entity
-        lead = f"{format_subject(subject)}: "
+        lead = f"{format_subject(real_subject(subject))}: "
     elif isinstance(payload, ev.ObjectObserved):
         subject = _subject_of(payload.kind, payload.key)
     events = [stored] if earlier is None else [earlier, stored]
-    for entry in to_history_entries(events, subject, cluster.event):
+    for entry in to_history_entries(events, subject, cluster.event, real_subject=real_subject):
         if entry.position == stored.position:
             return lead + entry.summary, entry.writer
-    name = format_subject(subject or ev.subjects_of_event(payload)[0])
+    name = format_subject(real_subject(subject or ev.subjects_of_event(payload)[0]))
     return f"{name} was updated, but only in its status or in other parts that are not compared", None

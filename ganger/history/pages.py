@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from ganger.history.excerpt import Excerpt
+from ganger.history.group_origins import GroupOrigins
 from ganger.history.history import HistoryEntry, to_history_entries
 from ganger.history.outlines import Outline, kept_outline, new_outline
 from ganger.store.chain import StoredEvent
@@ -68,12 +69,15 @@ def page_of_entries(
     if is_first and (request.limit is None or (excerpt.is_indexed_under_its_name and not request.types)):
         return _take_page(excerpt.require_existing().history_entries(is_shown, sees), request)
     cluster, is_reversed = excerpt.cluster, request.newest_first
+    real_subject = GroupOrigins(cluster).real_subject
 
     def describe(outline: Outline) -> Iterator[HistoryEntry]:
         for positions in _runs_of_positions(excerpt, outline, request):
             context = (each for each in outline.context_of(positions) if each > excerpt.position_before_start)
             events = filter(is_shown, cluster.log.search_positions([*context, *positions]))
-            described = to_history_entries(events, excerpt.ref.subject, cluster.event, cluster, sees)
+            described = to_history_entries(
+                events, excerpt.ref.subject, cluster.event, cluster, sees, real_subject
+            )
             entries = {each.position: each for each in described}
             yield from (entries[each] for each in positions if each in entries)
 

@@ -16,7 +16,7 @@ from ganger.domain.answers import JsonFields
 from ganger.domain.events import subjects_of_event
 from ganger.domain.events.envelope import decode_line
 from ganger.domain.events.upcasters import EVENT_READER
-from ganger.domain.kube.phrase import Ref, always_visible
+from ganger.domain.kube.phrase import Ref, always_visible, as_logged
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.objects import COMPOSITE, POD_GROUP
@@ -69,6 +69,7 @@ class LogView:
     event_at: EventAt
     visible: Callable[[StoredEvent], StoredEvent | None] = lambda stored: stored
     sees: Callable[[str], bool] = always_visible
+    real_subject: Callable[[str], str] = as_logged
 
     def visible_event_at(self, position: int) -> StoredEvent | None:
         stored = self.event_at(position)
@@ -149,7 +150,7 @@ class _StepReader:
     def read(self, batch: Iterable[NextEvent]) -> tuple[Step, bool]:
         """Return the step of the next batch, and whether it concerns the family."""
         first = self._state.position + 1
-        words = BatchWords(self._state, self._view.visible_event_at)
+        words = BatchWords(self._state, self._view.visible_event_at, self._view.real_subject)
         hidden = 0
         own: set[str] = set()
         for stored, event, _ in batch:
@@ -175,7 +176,7 @@ class _StepReader:
             happened=tuple(happened),
             decision=next((each for each in _REMARKS if each in checks.values()), None),
             effects=effects,
-            effect_lines=describe_effects(effects, own),
+            effect_lines=describe_effects(effects, own, self._view.real_subject),
         )
         return step, self._family is None or bool(own)
 

@@ -13,6 +13,7 @@ from ganger.domain.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.explaining.analysis import Analysis
 from ganger.history.gaps import add_gaps_to_not_found, asking_about_moment, describe_gaps_at
+from ganger.history.group_origins import GroupOrigins
 from ganger.history.lookup.deleted import first_job_deletion_event, position_before_deletion
 from ganger.history.stops import stops_of_job
 from ganger.history.times.present import present_time
@@ -151,7 +152,7 @@ def _state_and_time_to_answer(
 def _build_explanation(
     cluster: ClusterView, state: State, now: int, concluded: Conclusions, sees: Callable[[str], bool]
 ) -> Explanation:
-    audience = Audience(concluded.analysis.object.namespace or "", sees)
+    audience = Audience(concluded.analysis.object.namespace or "", sees, GroupOrigins(cluster).real_subject)
     gaps = describe_gaps_at(cluster, now, state)
     if state.observed is None:
         return build_explanation(concluded, audience, not_watched=gaps)

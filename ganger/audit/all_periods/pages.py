@@ -19,6 +19,7 @@ from ganger.audit.periods.wording import render_period
 from ganger.domain.kube.phrase import Audience, always_visible
 from ganger.domain.kube.times import LATEST, SECOND, rfc3339_micro
 from ganger.history.cursors import make_cursor, position_of_cursor
+from ganger.history.group_origins import GroupOrigins
 from ganger.history.selection import (
     EventSelection,
     SelectedPeriod,
@@ -116,7 +117,8 @@ def list_periods(
         now = max(present_time(cluster), cluster.log.head().at)
         items = _WideRenderer(cluster, wanted, now).render(entries)
     else:
-        items = [_render(each, wanted) for each in entries]
+        origins = GroupOrigins(cluster)
+        items = [_render(each, wanted, origins) for each in entries]
     page = PeriodPage(
         items=tuple(items),
         next=place.position if has_more else None,
@@ -220,10 +222,10 @@ def _order(entry: Entry) -> tuple[Moment, str]:
     return entry.place, entry.job.subject
 
 
-def _render(entry: Entry, wanted: PeriodFilter) -> PeriodItem:
+def _render(entry: Entry, wanted: PeriodFilter, origins: GroupOrigins) -> PeriodItem:
     period = None
     if entry.period is not None:
-        period = render_period(entry.period, Audience(entry.job.namespace, wanted.sees))
+        period = render_period(entry.period, Audience(entry.job.namespace, wanted.sees, origins.real_subject))
         if _is_cause_forbidden(entry, wanted):
             period = replace(period, cause=None, blockers=())
     return PeriodItem(
@@ -243,6 +245,7 @@ class _WideRenderer:
 
     def __init__(self, cluster: ClusterView, wanted: PeriodFilter, now: int) -> None:
         self._cluster = cluster
+        self._origins = GroupOrigins(cluster)
         self._wanted = wanted
         self._now = now
         self._sizes: JobSizes | None = None
@@ -256,7 +259,7 @@ class _WideRenderer:
         return [self._render_one(each, self._sizes) for each in entries]
 
     def _render_one(self, entry: Entry, sizes: JobSizes) -> PeriodItem:
-        item, period = _render(entry, self._wanted), entry.period
+        item, period = _render(entry, self._wanted, self._origins), entry.period
         if period is None:
             return item
         until = self._now if period.until is None else period.until

@@ -26,6 +26,7 @@ from ganger.audit.rejections import (
 )
 from ganger.domain.kube.phrase import Audience, Phrase, Ref, always_visible
 from ganger.domain.kube.times import LATEST, rfc3339_micro
+from ganger.history.group_origins import GroupOrigins
 from ganger.history.logged_rejections import LoggedRejection
 from ganger.history.selection import parse_period
 from ganger.history.times.decisions import start_of_decision
@@ -200,9 +201,10 @@ class WaitExaminer:
     def _render(
         self, rejections: Sequence[LoggedRejection], causes: Mapping[int, _Cause]
     ) -> dict[int, RejectionCause]:
-        rendered = {}
+        rendered, origins = {}, GroupOrigins(self._cluster)
         for rejection in (each for each in rejections if each.position in causes):
-            cause, audience = causes[rejection.position], Audience(rejection.namespace, self._sees)
+            cause = causes[rejection.position]
+            audience = Audience(rejection.namespace, self._sees, origins.real_subject)
             self.codes.add(cause.code)
             rendered[rejection.position] = RejectionCause(
                 position=cause.position,

@@ -10,13 +10,13 @@ from bisect import bisect
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import cache, cached_property
+from functools import cache, cached_property, partial
 from typing import Final, NamedTuple
 
 from ganger.domain import events as ev
 from ganger.domain.events.envelope import decode_line
 from ganger.domain.events.upcasters import EVENT_READER
-from ganger.domain.kube.phrase import Ref
+from ganger.domain.kube.phrase import Audience, Ref
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.kube.wording import by_count, count_noun, first_few
 from ganger.domain.objects import TERMINAL_PHASES
@@ -245,33 +245,36 @@ class EventRun:
         reason = self.refusal_reason if self.change is None else self.change.reason
         return reason if reason and self._is_seen(subject, sees) else ""
 
-    def describe(self, subject: str, sees: Callable[[str], bool]) -> str:
+    def describe(self, subject: str, audience: Audience) -> str:
         """Summarize the events in one line; only as a count if the user may not see their objects."""
-        first, is_seen = self.payloads[0], self._is_seen(subject, sees)
+        first, is_seen = self.payloads[0], self._is_seen(subject, audience.sees)
+        real_subject = audience.real_subject
+        summarize = partial(summarize_event, subject=subject, real_subject=real_subject)
         if self.spared:
-            return self._describe_cancelled_eviction(self._nodes_or_cause_clause() if is_seen else "")
+            return self._describe_cancelled_eviction(self._nodes_or_cause_clause(audience) if is_seen else "")
         if not is_seen:
             return self._describe_count()
         if self.is_held_back:
-            return self._describe_held_deletion(subject)
+            return self._describe_held_deletion(subject, audience)
         if self.change is not None:
             return self.change.text + self._other_pods_clause()
         if isinstance(first, ev.GroupAttempted):
             assert self.found is not None
-            return _describe_attempt(first, self.found, subject)
+            return _describe_attempt(first, self.found, subject, real_subject(first.entity))
         if len(set(self.objects)) == 1 and self.changed_fields:
-            return summarize_event(self.payloads[-1], subject, changed=self.changed_fields)
+            return summarize(self.payloads[-1], changed=self.changed_fields)
         if len(set(self.objects)) == 1 and self.is_described_by_count and len(self.payloads) > 1:
-            return summarize_event(self.payloads[-1], subject)
+            return summarize(self.payloads[-1])
         if len(self.payloads) == 1 or not (self.is_described_by_count or isinstance(first, ev.BindingFailed)):
-            return summarize_event(first, subject) + self._other_pods_clause()
-        return self._describe_pod_phase_counts() or self._describe_count() + self._nodes_or_cause_clause()
+            return summarize(first) + self._other_pods_clause()
+        counted = self._describe_count() + self._nodes_or_cause_clause(audience)
+        return self._describe_pod_phase_counts() or counted
 
-    def _describe_held_deletion(self, subject: str) -> str:
+    def _describe_held_deletion(self, subject: str, audience: Audience) -> str:
         if (count := len(set(self.objects))) > 1:
             return f"{count} groups are being deleted, once their Pods are gone"
-        group = Ref.parse(self.objects[0][0])
-        name = "" if group.subject == subject else f"{group.kind} {group.name} "
+        group = self.objects[0][0]
+        name = "" if group == subject else f"{Ref.parse(audience.real_subject(group)).kind_and_name} "
         return f"{name}is being deleted, once its Pods are gone"
 
     def _describe_cancelled_eviction(self, by: str) -> str:
@@ -304,14 +307,15 @@ class EventRun:
     def _is_release(self) -> bool:
         return all(isinstance(each, ev.PodEvicted) and each.released for each in self.payloads)
 
-    def _nodes_or_cause_clause(self) -> str:
+    def _nodes_or_cause_clause(self, audience: Audience) -> str:
         match self.payloads[0]:
             case ev.PodBound() | ev.PodPlaced():
                 nodes = {each.node for each in self.payloads if isinstance(each, ev.PodBound | ev.PodPlaced)}
                 return f" to {first_few(sorted(nodes))}"
             case ev.PodEvicted():
                 by = {each.preemptor for each in self.payloads if isinstance(each, ev.PodEvicted)}
-                return f" {'for' if self._is_release else 'by'} {first_few(sorted(by))}"
+                gangs = first_few(sorted(map(audience.real_subject, by)))
+                return f" {'for' if self._is_release else 'by'} {gangs}"
             case ev.BindingFailed(message=message):
                 return f"; the first: {message}"
             case _:
@@ -494,9 +498,9 @@ def _source_and_result_keys(
     return None, None
 
 
-def _describe_attempt(first: ev.GroupAttempted, found: ev.GroupAttempted, subject: str) -> str:
+def _describe_attempt(first: ev.GroupAttempted, found: ev.GroupAttempted, subject: str, gang: str) -> str:
     """Return `attempt 1: Unschedulable: …`, and for a group why its first Pod did not fit."""
-    of = "" if subject in ev.subjects_of_event(found) or subject.startswith("Pod/") else f" of {first.entity}"
+    of = "" if subject in ev.subjects_of_event(found) or subject.startswith("Pod/") else f" of {gang}"
     text = f"attempt {first.number}{of}: {describe_attempt_result(first, subject, found)}"
     is_refused_group = first.outcome != "scheduled" and found.groups and not subject.startswith("Pod/")
     return f"{text}; {found.shapes[0].message}" if is_refused_group and found.shapes else text

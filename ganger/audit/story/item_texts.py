@@ -61,8 +61,7 @@ class ItemWriter:
         if step.runs:
             self._shown = _main_run(step) if step.wait else self._runs[0].merged_with(self._runs[1:])
             self._time = (past.is_snapshot and _creation_time(step)) or step.runs[0].first.at
-            words = self._shown.describe(past.excerpt.ref.subject, audience.sees)
-            self._words = past.titles.replace_kinds_in(words, audience.namespace, audience.sees)
+            self._words = self._shown.describe(past.excerpt.ref.subject, audience)
         else:
             self._time = step.waits[0].period.since
         by_cause: dict[Hashable, list[StoryWait]] = {}

@@ -25,7 +25,6 @@ from ganger.domain.kube.phrase import always_visible
 from ganger.domain.state.state import State
 from ganger.history.excerpt import Excerpt
 from ganger.history.followed_job import FollowedJob
-from ganger.history.group_origins import GroupOrigins
 from ganger.history.lives import ObjectLife
 from ganger.history.preemptors import preemptors_in
 from ganger.history.stops import stops_of_job
@@ -76,7 +75,7 @@ class PastJob:
             else None
         )
         self.is_snapshot = self._only_moment is not None
-        self.titles, self.first_state = GroupOrigins(cluster), cluster.log.position_before_start()
+        self.first_state = cluster.log.position_before_start()
         self._sweep = Sweep(cluster)
         self._findings: dict[int, list[Finding]] = {}
         self._steps: dict[ObjectLife, tuple[list[EventRun], list[StoryStep]]] = {}

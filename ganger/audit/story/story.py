@@ -22,6 +22,7 @@ from ganger.domain.kube.wording import count_noun
 from ganger.history.excerpt import Excerpt
 from ganger.history.followed_pods import decode_in_order
 from ganger.history.gaps import damage_notes
+from ganger.history.group_origins import GroupOrigins
 from ganger.history.lives import ObjectLife
 from ganger.interpreting.describing.stop_words import count_by_cause, describe_causes
 from ganger.interpreting.findings.stops import JobStops
@@ -59,7 +60,8 @@ def build_story_page(
     """
     # The periods, the findings and the blame of a story all fold the same events.
     with remembering_reads(excerpt.cluster.log):
-        past, audience = PastJob(excerpt, sees), Audience(excerpt.ref.namespace, sees)
+        past = PastJob(excerpt, sees)
+        audience = Audience(excerpt.ref.namespace, sees, GroupOrigins(excerpt.cluster).real_subject)
         page, has_more = _select_page(past, after, before, limit, types, newest_first=newest_first)
         has_life = bool(excerpt.object_lifetimes and past.can_run)
         summary = ""

@@ -8,13 +8,14 @@ A lane also depends on the time. So readings have no lane, and the end of a back
 
 import enum
 from collections import Counter
-from collections.abc import Container, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 from typing import Final, NamedTuple
 
 import msgspec
 
 from ganger.domain import events as ev
 from ganger.domain.answers import JsonFields
+from ganger.domain.kube.phrase import as_logged
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.objects import COMPOSITE, POD_GROUP, Group
@@ -314,8 +315,19 @@ def format_entity(subject: str) -> str:
     return subject.partition("/")[2] if _is_group(subject) else format_subject(subject)
 
 
-def describe_effects(effects: Sequence[StepEffect], always_named: Container[str] = ()) -> tuple[str, ...]:
+def describe_effects(
+    effects: Sequence[StepEffect],
+    always_named: Container[str] = (),
+    real_subject: Callable[[str], str] = as_logged,
+) -> tuple[str, ...]:
     """Return a line for each effect, but only one line that counts many equal effects."""
+
+    def name_of(effect: StepEffect) -> str:
+        """Return a name that the commands accept. A group that does not exist is found only with its kind."""
+        if effect.quorum is None:
+            return format_subject(real_subject(effect.subject))
+        return format_entity(effect.subject)
+
     by_text: dict[str, list[StepEffect]] = {}
     for effect in effects:
         if effect.subject not in always_named:
@@ -324,15 +336,10 @@ def describe_effects(effects: Sequence[StepEffect], always_named: Container[str]
     for effect in effects:
         equal = by_text.get(effect.text, [])
         if effect.subject in always_named or len(equal) <= _MOST_EQUAL_LINES:
-            lines.append(f"{_name_of(effect)}: {effect.text}")
+            lines.append(f"{name_of(effect)}: {effect.text}")
         elif effect is equal[0]:
-            lines.append(f"{_count_entities(equal)} ({first_few(map(_name_of, equal))}): {effect.text}")
+            lines.append(f"{_count_entities(equal)} ({first_few(map(name_of, equal))}): {effect.text}")
     return tuple(lines)
-
-
-def _name_of(effect: StepEffect) -> str:
-    """Return a name that the commands accept. A group that does not exist is found only with its kind."""
-    return format_subject(effect.subject) if effect.quorum is None else format_entity(effect.subject)
 
 
 def _count_entities(effects: Sequence[StepEffect]) -> str:

@@ -1,6 +1,6 @@
 """Describes an event in one line, for the history of one of its subjects."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
 import msgspec
@@ -10,6 +10,7 @@ from ganger.domain import events as ev
 from ganger.domain.devices.allocations import parse_allocation
 from ganger.domain.events import GapCause, GroupAttempted, GroupFinding, NotWatched
 from ganger.domain.kube.messages import PREEMPTED, scheduler_in_disruption_text
+from ganger.domain.kube.phrase import as_logged
 from ganger.domain.kube.resources import to_quantity
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import by_count, count_noun, first_few, format_positions
@@ -43,12 +44,19 @@ def summarize_event(
     subject: str,
     findings: ev.GroupAttempted | None = None,
     changed: Sequence[FieldChange] = (),
+    real_subject: Callable[[str], str] = as_logged,
 ) -> str:
     """Describe a log event in one line for an object's history, without repeating that object's name.
 
     `subject` names the object, as in `Pod/default/a`. For a repeated attempt, `findings` is the earlier
     attempt that has the details. `changed` has the fields that an update changes, if they are known.
+    `real_subject` gives a group the kind that it has in the cluster.
     """
+
+    def about_object(about: str, text: str) -> str:
+        kind, _, key = real_subject(about).partition("/")
+        return _prefix_object_name(kind, key, real_subject(subject), text)
+
     match payload:
         case ev.GroupAttempted():
             return _describe_attempt(payload, subject, findings or payload)
@@ -57,17 +65,16 @@ def summarize_event(
         case ev.PodAdded() | ev.PodUpdated() | ev.PodDeleted():
             return _prefix_object_name("Pod", payload.key, subject, _describe_pod_change(payload, changed))
         case ev.PodBound() | ev.PodNominated() | ev.PodEvicted() | ev.BindingFailed():
-            return _prefix_object_name("Pod", payload.pod, subject, _describe_pod_decision(payload))
+            text = _describe_pod_decision(payload, real_subject)
+            return _prefix_object_name("Pod", payload.pod, subject, text)
         case ev.PodAssumed(node=node):
             return _prefix_object_name(
                 "Pod", payload.pod, subject, f"has a place on {node}, but is not bound yet"
             )
         case ev.NodesHeld():
-            kind, _, key = payload.entity.partition("/")
-            return _prefix_object_name(kind, key, subject, _describe_node_reservation(payload))
+            return about_object(payload.entity, _describe_node_reservation(payload))
         case ev.PreemptionPaused() | ev.HoldPaused():
-            kind, _, key = payload.entity.partition("/")
-            return _prefix_object_name(kind, key, subject, describe_rejection_or_pause(payload))
+            return about_object(payload.entity, describe_rejection_or_pause(payload))
         case ev.PodStuck() | ev.NodeRefused():
             return _prefix_object_name("Pod", payload.pod, subject, describe_rejection_or_pause(payload))
         case ev.VolumeChosen(node=node, volume=volume):
@@ -80,7 +87,7 @@ def summarize_event(
         case ev.PodPlaced(node=node):
             return _prefix_object_name("Pod", payload.pod, subject, f"bound to {node}")
         case ev.VerdictObserved():
-            return _describe_verdict(payload, subject)
+            return _describe_verdict(payload, real_subject(payload.subject), real_subject(subject))
         case ev.ClusterObserved() if payload.schedules:
             return f"ganger decides for the Pods with schedulerName {' or '.join(payload.schedules)}"
         case ev.ClusterObserved() if payload.minor:
@@ -98,9 +105,8 @@ def summarize_event(
         case ev.SchedulerConfigured():
             return "the scheduler was configured"
         case ev.Added() | ev.Updated() | ev.Deleted():
-            return _prefix_object_name(
-                ev.kind_of(payload), payload.key, subject, _describe_object_change(payload, changed)
-            )
+            about = f"{ev.kind_of(payload)}/{payload.key}"
+            return about_object(about, _describe_object_change(payload, changed))
 
 
 def reason_of_decision(payload: ev.Payload) -> str:
@@ -110,8 +116,8 @@ def reason_of_decision(payload: ev.Payload) -> str:
     return payload.reason if isinstance(payload, ev.VerdictObserved) else ""
 
 
-def _describe_verdict(verdict: ev.VerdictObserved, subject: str) -> str:
-    kind, _, key = verdict.subject.partition("/")
+def _describe_verdict(verdict: ev.VerdictObserved, about: str, subject: str) -> str:
+    kind, _, key = about.partition("/")
     text = ": ".join(filter(None, (verdict.reason, verdict.message)))
     text = text or f"{verdict.condition} is {verdict.status or 'not set'}"
     return f"{_author_of(verdict)} says{_object_name_suffix(kind, key, subject)}: {text}"
@@ -191,7 +197,10 @@ def _describe_pod_change(
             return ", ".join(parts)
 
 
-def _describe_pod_decision(payload: ev.PodBound | ev.PodNominated | ev.PodEvicted | ev.BindingFailed) -> str:
+def _describe_pod_decision(
+    payload: ev.PodBound | ev.PodNominated | ev.PodEvicted | ev.BindingFailed,
+    real_subject: Callable[[str], str],
+) -> str:
     match payload:
         case ev.PodBound():
             return f"bound to {payload.node}"
@@ -200,9 +209,10 @@ def _describe_pod_decision(payload: ev.PodBound | ev.PodNominated | ev.PodEvicte
         case ev.PodNominated():
             return f"nominated to {payload.node}"
         case ev.PodEvicted(released=True):
-            return f"released on {payload.node} for {payload.preemptor}: its gang stayed below its minimum"
+            gang = real_subject(payload.preemptor)
+            return f"released on {payload.node} for {gang}: its gang stayed below its minimum"
         case ev.PodEvicted():
-            return f"preempted on {payload.node} by {payload.preemptor}: {payload.message}"
+            return f"preempted on {payload.node} by {real_subject(payload.preemptor)}: {payload.message}"
         case ev.BindingFailed():
             return f"binding to {payload.node} failed: {payload.message}"
 

@@ -12,6 +12,7 @@ from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import by_count, count_noun, plural
 from ganger.domain.state.state import State
 from ganger.history.gaps import asking_about_moment, describe_gaps_at
+from ganger.history.group_origins import GroupOrigins
 from ganger.history.lookup.jobs import all_jobs
 from ganger.history.times.moments import Moment
 from ganger.history.times.present import present_time
@@ -160,7 +161,7 @@ def _created_us(case: Case) -> int:
 
 
 def _build_unstarted_job(case: Case, findings: list[Finding], sees: Callable[[str], bool]) -> UnstartedJob:
-    audience = Audience(case.ref.namespace, sees)
+    audience = Audience(case.ref.namespace, sees, GroupOrigins(case.cluster).real_subject)
     demand = gpu_demand_of(case)
     prospect = prospect_of(case, findings)
     is_idle = prospect.outlook is Outlook.IDLE

@@ -2,10 +2,7 @@
 
 import html
 import re
-from collections import Counter
-from collections.abc import Iterator
 from pathlib import Path
-from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
@@ -14,48 +11,24 @@ from ganger.api.pages.formatting import sentence_html
 from ganger.api.tenants.texts import ErrorTextRedactor
 from ganger.interpreting.describing.hints import FLAGS, Hint
 from support.objects.build import group, node, pod
-from support.pages.html_pages import Page
-from support.pages.served_examples import CLUSTERS, SAVED, serve_incident, serve_saved
+from support.pages.served_examples import (
+    CLUSTERS,
+    SAVED,
+    kind_of_page,
+    serve_incident,
+    serve_saved,
+    walk_pages,
+)
 from support.running.api_world import Api
 
 FLAG_WITH_CONTROL = re.compile(r"(?<![\w-])--(?:all|at|by|deadline|level|since|until)(?![\w-])|ganger why -A")
-PAGES_OF_A_KIND = 2
-WITHOUT_LINK = (
-    "/find?object=a",
-    "/decisions?reason=none",
-    "/decisions?namespace=none",
-    "/changes/1",
-    "/none",
-)
-
-
-def _kind_of_page(link: str) -> str:
-    path = re.sub(
-        r"/namespaces/[^/]+/(\w+)/[^/]+|/(nodes|log|changes)/[^/]+", r"/\1\2/*", urlsplit(link).path
-    )
-    return f"{path} {sorted(parse_qs(urlsplit(link).query).keys() & {'level', 'queue'})}"
-
-
-def _walk(api: Api, root: str) -> Iterator[tuple[str, str]]:
-    """Yield the link and the HTML of some pages of each kind."""
-    left, seen, kinds = [root, *(root + each for each in WITHOUT_LINK)], set(), Counter()
-    while left:
-        link = left.pop(0).partition("#")[0]
-        if link in seen or kinds[_kind_of_page(link)] == PAGES_OF_A_KIND:
-            continue
-        seen.add(link)
-        kinds[_kind_of_page(link)] += 1
-        reply = api.client.get(link)
-        if reply.headers["content-type"].startswith("text/html"):
-            yield link, reply.text
-            left += [each for each in Page(reply.text).links if each.startswith(root)]
 
 
 def _assert_words_of_pages(api: Api, root: str) -> set[str]:
     """Return the kinds of page that were read."""
     faults, kinds = [], set()
-    for link, page in _walk(api, root):
-        kinds.add(_kind_of_page(link).split()[0].removeprefix(root))
+    for link, page in walk_pages(api, root):
+        kinds.add(kind_of_page(link).split()[0].removeprefix(root))
         # Manifests, events and commands are shown as they are. Tooltips count as text.
         text = html.unescape(re.sub(r"<pre.*?</pre>", "", page, flags=re.DOTALL))
         found = (*re.finditer("`", text), *FLAG_WITH_CONTROL.finditer(text))
