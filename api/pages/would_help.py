@@ -134,7 +134,7 @@ def what_if(
 
     answer = page.render(
         "whatif.html",
-        title=f"What if: {explanation.object.title}",
+        title=f"What if: {page.names.title(explanation.object.subject)}",
         about=f"{found.name}/{key}",
         later=LATER_MARKER,
     )

@@ -209,8 +209,7 @@ class Audience(NamedTuple):
         return f"{self._kind_of(part)} {part.name if part.namespace == self.namespace else part.key}"
 
     def _kind_of(self, ref: Ref) -> str:
-        """The kind in the cluster would tell something about an object that the reader may not see."""
-        return Ref.parse(self.real_subject(ref.subject)).kind if self.sees(ref.subject) else ref.kind
+        return Ref.parse(self.real_subject(ref.subject)).kind
 
     def _render_refs_grouped_by_kind(self, refs: Sequence[Ref]) -> Iterator[str]:
         for kind, count in Counter(map(self._kind_of, refs)).items():

@@ -176,7 +176,7 @@ class ChangesSearch:
         self._position = position
         self._with_harmless = with_harmless
         self._sees = sees
-        self._origins = GroupOrigins(cluster)
+        self._origins = GroupOrigins(cluster, sees)
         self._skipped: dict[int, DamagedEvent] = {}
         with skipping_damage(), keeping_skips_in(self._skipped):
             self._end = case_at_end(cluster, since, until)

@@ -9,10 +9,9 @@ from msgspec.structs import replace
 from ganger.counterfactuals.protected_pods import HIGHEST_USER_PRIORITY
 from ganger.counterfactuals.search_context import SearchContext, leave_unchanged, remedy_naming_pods
 from ganger.counterfactuals.trials import Prover
-from ganger.domain.kube.phrase import ForExisting
+from ganger.domain.kube.phrase import ForExisting, Phrase, RefList
 from ganger.domain.objects import PREEMPT_LOWER
 from ganger.domain.state.labelled_manifests import is_derived_from_labels
-from ganger.interpreting.describing.figures.references import format_subject
 from ganger.interpreting.findings.edits import Manifest, PutObject
 from ganger.interpreting.findings.finding import Fix, Remedy
 
@@ -106,10 +105,10 @@ def _priority_remedy(context: SearchContext, classes: Sequence[_PriorityClass], 
     )
     if context.entity.is_pod:
         return remedy_naming_pods(remedy, context.waiting_pods)
-    where = f"{format_subject(context.entity.name)} and all its members"
+    where: Phrase = (RefList.of(context.entity.name), " and all its members")
     if is_derived_from_labels(context.stored(context.entity.kind, context.entity.key)):
-        where = "its Pods"
-    remedy = remedy.reworded(words, (f" {where}",), (ForExisting(", and create them again"),))
+        where = ("its Pods",)
+    remedy = remedy.reworded(words, (" ", *where), (ForExisting(", and create them again"),))
     return replace(remedy, pods=tuple(pod.key for pod in context.waiting_pods))
 
 

@@ -12,6 +12,7 @@ from ganger.counterfactuals.trials import Prover
 from ganger.domain.kube.declared_features import RESTART_ALL, RESTART_ALL_ACTION
 from ganger.domain.kube.label_difference import find_unmet_node_labels
 from ganger.domain.kube.node_selectors import Requirement, equals_requirement, parse_term, selector_text
+from ganger.domain.kube.phrase import Phrase, RefList
 from ganger.domain.kube.pod_affinity import REQUIRED
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.objects import Group
@@ -68,7 +69,8 @@ def _drop_topology_remedies(context: SearchContext) -> Iterator[tuple[Remedy, tu
                     kind=Fix.DROP_PLACEMENT,
                     phrase=(
                         RECREATE,
-                        f"{what} without its topology constraint ({group.topology_key})",
+                        *what,
+                        f" without its topology constraint ({group.topology_key})",
                     ),
                     edits=(recreated,),
                     subjects=(group.subject,),
@@ -78,17 +80,17 @@ def _drop_topology_remedies(context: SearchContext) -> Iterator[tuple[Remedy, tu
                 yield candidate, (as_it_was,)
 
 
-def describe_recreated_group(context: SearchContext, group: Group) -> str:
+def describe_recreated_group(context: SearchContext, group: Group) -> Phrase:
     """Return what a user must create again to change the topology constraint of `group`."""
     if group.foreign and has_rules_of_ganger_schedule(context.state, group):
-        return "the job"  # there may be no such object
+        return ("the job",)  # there may be no such object
     if len(context.groups) == 1:
-        return f"{group.kind} {group.key} and its Pods"
+        return RefList.of(group.subject), " and its Pods"
     if not group.foreign:
-        return f"{group.kind} {group.key} and its whole tree"
+        return RefList.of(group.subject), " and its whole tree"
     root = context.groups[0]
     part = "" if group is root else f"subgroup {group.name.removeprefix(f'{root.name}.')} of "
-    return f"{part}PodGroup {root.key}"
+    return part, RefList.of(f"PodGroup/{root.key}")
 
 
 def _drop_group_constraints(group: Group, manifest: Manifest) -> None:

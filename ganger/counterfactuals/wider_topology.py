@@ -122,7 +122,8 @@ def _widening_remedy(context: SearchContext, group: Group, level: str) -> Remedy
         kind=Fix.WIDEN_TOPOLOGY,
         phrase=(
             RECREATE,
-            f"{what} with the topology constraint {level} instead of {group.topology_key}",
+            *what,
+            f" with the topology constraint {level} instead of {group.topology_key}",
         ),
         edits=(edit,),
         subjects=(group.subject,),

@@ -169,7 +169,7 @@ class Excerpt:
     ) -> Iterator[HistoryEntry]:
         """Yield a readable entry for each event that `is_shown` and each recording gap, oldest first."""
         events = filter(is_shown, self.events())
-        real_subject = GroupOrigins(self.cluster).real_subject
+        real_subject = GroupOrigins(self.cluster, sees).real_subject
         own = to_history_entries(
             events, self.ref.subject, self.cluster.event, self.cluster, sees, real_subject
         )

@@ -3,6 +3,7 @@
 The log is asked, and not a State, since a history also names groups that are gone.
 """
 
+from collections.abc import Callable
 from typing import NamedTuple
 
 import msgspec
@@ -10,6 +11,7 @@ import msgspec
 from ganger.domain.events import PodGroupAdded
 from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import POD_GROUP
+from ganger.domain.kube.phrase import always_visible
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
 from ganger.store.log_reader import LogReader
 from ganger.worker.cluster_view import ClusterView
@@ -25,10 +27,11 @@ class _Origin(NamedTuple):
 class GroupOrigins:
     """Looks up the real kind (such as Kueue's Workload) and owning job of groups stored as PodGroups.
 
-    It caches, so create a new one for each query.
+    It caches, so create a new one for each query. It tells nothing about a group that the reader may not see.
     """
 
-    def __init__(self, cluster: ClusterView) -> None:
+    def __init__(self, cluster: ClusterView, sees: Callable[[str], bool] = always_visible) -> None:
+        self._sees = sees
         self._log = cluster.log if cluster.state.observed is not None else None
         self._origins: dict[str, _Origin] = {}
 
@@ -46,7 +49,7 @@ class GroupOrigins:
 
     def _cached_origin(self, subject: str) -> _Origin:
         as_logged = _Origin(subject.partition("/")[0], None)
-        if self._log is None or as_logged.kind != POD_GROUP.name:
+        if self._log is None or as_logged.kind != POD_GROUP.name or not self._sees(subject):
             return as_logged
         if subject not in self._origins:
             self._origins[subject] = _read_origin(self._log, subject) or as_logged

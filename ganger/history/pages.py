@@ -69,7 +69,7 @@ def page_of_entries(
     if is_first and (request.limit is None or (excerpt.is_indexed_under_its_name and not request.types)):
         return _take_page(excerpt.require_existing().history_entries(is_shown, sees), request)
     cluster, is_reversed = excerpt.cluster, request.newest_first
-    real_subject = GroupOrigins(cluster).real_subject
+    real_subject = GroupOrigins(cluster, sees).real_subject
 
     def describe(outline: Outline) -> Iterator[HistoryEntry]:
         for positions in _runs_of_positions(excerpt, outline, request):

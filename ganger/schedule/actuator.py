@@ -79,7 +79,7 @@ def below_minimum_message(state: State, pods: Sequence[Pod]) -> str | None:
     count_members = counts.placed_with_followers if state.policy is None else counts.lasting_with_followers
     for group in groups.values():
         if not state.forest.tree(group).has_minimum(count_members):
-            return f"{group.kind} {group.key} has lost members before they were bound"
+            return f"the gang {group.key} has lost members before they were bound"
     return None
 
 

@@ -20,6 +20,7 @@ from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import Totals, totals_of
 from ganger.exporting.log_window import batch_boundary_after
+from ganger.history.group_origins import GroupOrigins
 from ganger.history.timeline import ResourceInTime, resource_amounts_in
 from ganger.history.times.moments import Moment
 from ganger.history.times.present import present_time
@@ -167,7 +168,9 @@ class RemedySimulator:
             others = f"these do: {', '.join(proved)}" if proved else "no change was found"
             raise NotFound(f'change "{name}" does not help {format_subject(subject)} at this time; {others}')
         remedy, head = proved[name], cluster.log.head().position
-        (change,) = render_remedies([remedy], Audience(explanation.object.namespace or "", sees))
+        origins = GroupOrigins(cluster, sees)
+        audience = Audience(explanation.object.namespace or "", sees, origins.real_subject)
+        (change,) = render_remedies([remedy], audience)
         moment = question.at or Moment(explanation.at.position, present_time(cluster))
 
         def run_forks(stop: Callable[[], bool]) -> TriedHelp:

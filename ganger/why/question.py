@@ -152,7 +152,8 @@ def _state_and_time_to_answer(
 def _build_explanation(
     cluster: ClusterView, state: State, now: int, concluded: Conclusions, sees: Callable[[str], bool]
 ) -> Explanation:
-    audience = Audience(concluded.analysis.object.namespace or "", sees, GroupOrigins(cluster).real_subject)
+    origins = GroupOrigins(cluster, sees)
+    audience = Audience(concluded.analysis.object.namespace or "", sees, origins.real_subject)
     gaps = describe_gaps_at(cluster, now, state)
     if state.observed is None:
         return build_explanation(concluded, audience, not_watched=gaps)

@@ -117,7 +117,7 @@ def list_periods(
         now = max(present_time(cluster), cluster.log.head().at)
         items = _WideRenderer(cluster, wanted, now).render(entries)
     else:
-        origins = GroupOrigins(cluster)
+        origins = GroupOrigins(cluster, wanted.sees)
         items = [_render(each, wanted, origins) for each in entries]
     page = PeriodPage(
         items=tuple(items),
@@ -245,7 +245,7 @@ class _WideRenderer:
 
     def __init__(self, cluster: ClusterView, wanted: PeriodFilter, now: int) -> None:
         self._cluster = cluster
-        self._origins = GroupOrigins(cluster)
+        self._origins = GroupOrigins(cluster, wanted.sees)
         self._wanted = wanted
         self._now = now
         self._sizes: JobSizes | None = None

@@ -201,7 +201,7 @@ class WaitExaminer:
     def _render(
         self, rejections: Sequence[LoggedRejection], causes: Mapping[int, _Cause]
     ) -> dict[int, RejectionCause]:
-        rendered, origins = {}, GroupOrigins(self._cluster)
+        rendered, origins = {}, GroupOrigins(self._cluster, self._sees)
         for rejection in (each for each in rejections if each.position in causes):
             cause = causes[rejection.position]
             audience = Audience(rejection.namespace, self._sees, origins.real_subject)

@@ -61,7 +61,7 @@ def build_story_page(
     # The periods, the findings and the blame of a story all fold the same events.
     with remembering_reads(excerpt.cluster.log):
         past = PastJob(excerpt, sees)
-        audience = Audience(excerpt.ref.namespace, sees, GroupOrigins(excerpt.cluster).real_subject)
+        audience = Audience(excerpt.ref.namespace, sees, GroupOrigins(excerpt.cluster, sees).real_subject)
         page, has_more = _select_page(past, after, before, limit, types, newest_first=newest_first)
         has_life = bool(excerpt.object_lifetimes and past.can_run)
         summary = ""

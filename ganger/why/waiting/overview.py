@@ -161,7 +161,7 @@ def _created_us(case: Case) -> int:
 
 
 def _build_unstarted_job(case: Case, findings: list[Finding], sees: Callable[[str], bool]) -> UnstartedJob:
-    audience = Audience(case.ref.namespace, sees, GroupOrigins(case.cluster).real_subject)
+    audience = Audience(case.ref.namespace, sees, GroupOrigins(case.cluster, sees).real_subject)
     demand = gpu_demand_of(case)
     prospect = prospect_of(case, findings)
     is_idle = prospect.outlook is Outlook.IDLE

@@ -6,6 +6,8 @@ import re
 
 import pytest
 
+from ganger.domain.kube.phrase import Audience
+from ganger.history.group_origins import GroupOrigins
 from support.objects.saved import saved_cluster
 from support.pages.served_examples import serve_saved, walk_pages
 from support.running.api_world import GANGER_V1
@@ -52,3 +54,11 @@ def test_answers_name_the_kind_that_the_cluster_has(api, tmp_path, name):
             texts += [api.client.get(f"{job}/{each}").raise_for_status().text for each in QUESTIONS]
     assert mentions_of("PodGroup", workloads, texts) == []
     assert mentions_of("Workload", workloads, texts)
+
+
+def test_a_tenant_does_not_learn_the_kind_of_another_tenants_gang(api, tmp_path):
+    workload, *_ = serve_and_list_workloads(api, tmp_path, CLUSTERS[0])
+    key = f"{workload['namespace']}/{workload['name']}"
+    for namespace, kind in ((workload["namespace"], "Workload"), ("others", "PodGroup")):
+        origins = GroupOrigins(api.served.cluster, Audience.for_tenant(namespace).sees)
+        assert origins.real_subject(f"PodGroup/{key}") == f"{kind}/{key}"
