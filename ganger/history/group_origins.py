@@ -32,7 +32,7 @@ class GroupOrigins:
 
     def __init__(self, cluster: ClusterView, sees: Callable[[str], bool] = always_visible) -> None:
         self._sees = sees
-        self._log = cluster.log if cluster.state.observed is not None else None
+        self._cluster = cluster
         self._origins: dict[str, _Origin] = {}
 
     def kind_of(self, subject: str) -> str:
@@ -49,10 +49,14 @@ class GroupOrigins:
 
     def _cached_origin(self, subject: str) -> _Origin:
         as_logged = _Origin(subject.partition("/")[0], None)
-        if self._log is None or as_logged.kind != POD_GROUP.name or not self._sees(subject):
+        if (
+            as_logged.kind != POD_GROUP.name
+            or self._cluster.state.observed is None
+            or not self._sees(subject)
+        ):
             return as_logged
         if subject not in self._origins:
-            self._origins[subject] = _read_origin(self._log, subject) or as_logged
+            self._origins[subject] = _read_origin(self._cluster.log, subject) or as_logged
         return self._origins[subject]
 
 

@@ -125,6 +125,7 @@ def unstarted_jobs(
     """
     many = ManyJobs(cluster, state, now)
     open_cases: list[tuple[int, int, Case]] = []
+    origins = GroupOrigins(cluster, sees)
     unstarted = {}
     for place, ref in enumerate(ref for ref in all_jobs(cluster, state, namespace) if sees(ref.subject)):
         case = many.case_of(ref)
@@ -146,7 +147,7 @@ def unstarted_jobs(
             if has_started(*(checked := many.run_checks(case))):
                 on_started(case)
             else:
-                unstarted[place] = _build_unstarted_job(*checked, sees)
+                unstarted[place] = _build_unstarted_job(*checked, sees, origins)
         if guard.failure:
             unstarted[place] = _build_unchecked_job(case, guard.failure)
     sizes = Counter(each.code for each in unstarted.values())
@@ -160,8 +161,10 @@ def _created_us(case: Case) -> int:
     return 0 if case.record is None else case.record.created_us
 
 
-def _build_unstarted_job(case: Case, findings: list[Finding], sees: Callable[[str], bool]) -> UnstartedJob:
-    audience = Audience(case.ref.namespace, sees, GroupOrigins(case.cluster, sees).real_subject)
+def _build_unstarted_job(
+    case: Case, findings: list[Finding], sees: Callable[[str], bool], origins: GroupOrigins
+) -> UnstartedJob:
+    audience = Audience(case.ref.namespace, sees, origins.real_subject)
     demand = gpu_demand_of(case)
     prospect = prospect_of(case, findings)
     is_idle = prospect.outlook is Outlook.IDLE

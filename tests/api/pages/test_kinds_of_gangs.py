@@ -58,6 +58,7 @@ def test_answers_name_the_kind_that_the_cluster_has(api, tmp_path, name):
 
 def test_a_tenant_does_not_learn_the_kind_of_another_tenants_gang(api, tmp_path):
     workload, *_ = serve_and_list_workloads(api, tmp_path, CLUSTERS[0])
+    api.served.cluster.refresh()
     key = f"{workload['namespace']}/{workload['name']}"
     for namespace, kind in ((workload["namespace"], "Workload"), ("others", "PodGroup")):
         origins = GroupOrigins(api.served.cluster, Audience.for_tenant(namespace).sees)
