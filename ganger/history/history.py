@@ -28,6 +28,7 @@ from ganger.domain.events import (
     PodAdded,
     PodAssumed,
     PodBound,
+    PodGroupDeleted,
     PodPlaced,
     PodUpdated,
     VerdictObserved,
@@ -35,7 +36,7 @@ from ganger.domain.events import (
 from ganger.domain.events.envelope import decode_line
 from ganger.domain.events.upcasters import EVENT_READER
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, Kind
-from ganger.domain.kube.phrase import always_visible, as_logged
+from ganger.domain.kube.phrase import Ref, always_visible, as_logged
 from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.domain.objects import POD_SCHEDULED
 from ganger.domain.state.stored_manifests import read_pod, read_status
@@ -172,6 +173,8 @@ def to_history_entries(
                     summary += _member_reason_suffix(cluster.log, stored, payload)
             case NodeUpdated(deletion=None) if fields == []:  # none of the compared fields has changed
                 summary = ""
+            case PodGroupDeleted():
+                summary = _summarize_deleted_group(payload, subject, real_subject)
             case GroupAttempted(same_as=int(position)):
                 # Only the earlier attempt has the findings. If that is damaged, the shorter summary stays.
                 summary = summarize_event(payload, subject)
@@ -183,6 +186,17 @@ def to_history_entries(
                     summary = "changed"
         if summary:  # an empty summary drops the event
             yield _build_entry(stored, summary, sole_writer(event, fields), reason)
+
+
+def _summarize_deleted_group(
+    deleted: PodGroupDeleted, subject: str, real_subject: Callable[[str], str]
+) -> str:
+    """A group can stand for an object such as a Workload, whose deletion has an entry of its own."""
+    group = f"PodGroup/{deleted.key}"
+    real = real_subject(group)
+    if group in (subject, real):
+        return summarize_event(deleted, subject)
+    return f"the gang of {Ref.parse(real).kind_and_name} is gone"
 
 
 def _is_new_verdict(verdict: VerdictObserved, last_verdicts: dict[tuple[str, str], tuple[str, str]]) -> bool:
