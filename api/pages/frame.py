@@ -50,6 +50,7 @@ from ganger.history.recent_versions import is_dump
 from ganger.history.timeline import TimeWindow
 from ganger.history.times.moments import MOMENT_FORMS, Moment
 from ganger.history.times.present import simulation_end_time
+from ganger.interpreting.describing.figures.references import format_subject
 from ganger.interpreting.workloads.jobs.registry import READERS
 from ganger.interpreting.workloads.read_kinds.kueue import CLUSTER_QUEUE
 from ganger.interpreting.workloads.read_scope import scope_of, summarize_missing_rights
@@ -337,7 +338,7 @@ class ObjectLinker:
 
     def title(self, subject: str) -> str:
         """Return a title such as `Workload ml/job-train-5f2c1`."""
-        return f"{self.titles.kind_of(subject)} {subject.partition('/')[2]}"
+        return format_subject(self.titles.real_subject(subject))
 
     def page_of(self, subject: str) -> str:
         """Return the link to the page of `subject`; for a Workload of Kueue, to that of its group."""

@@ -212,8 +212,9 @@ class Audience(NamedTuple):
         return Ref.parse(self.real_subject(ref.subject)).kind
 
     def _render_refs_grouped_by_kind(self, refs: Sequence[Ref]) -> Iterator[str]:
-        for kind, count in Counter(map(self._kind_of, refs)).items():
-            if keys := [ref.key for ref in refs if self._kind_of(ref) == kind and self.sees(ref.subject)]:
+        kinds = {ref: self._kind_of(ref) for ref in refs}
+        for kind, count in Counter(kinds[ref] for ref in refs).items():
+            if keys := [ref.key for ref in refs if kinds[ref] == kind and self.sees(ref.subject)]:
                 yield f"{by_count(len(keys), kind, plural(kind))} {first_few(keys)}"
             if count > len(keys):
                 yield _describe_in_other_namespace(kind, count - len(keys))
