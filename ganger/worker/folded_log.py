@@ -28,7 +28,7 @@ from ganger.store.log_reader import MAX_POSITION, LogReader, before_log_start_er
 from ganger.store.patience import current_patience, limited_patience
 from ganger.store.read_memory import forget_reads
 from ganger.store.saved_states import state_at_start
-from ganger.store.skipped_damage import skip_or_raise, skipped_events
+from ganger.store.skipped_damage import keeping_skips_in, skip_or_raise, skipped_events, skipping_damage
 from ganger.worker.clocks import Clock
 from ganger.worker.current_state import CurrentState, Listener
 from ganger.worker.past_totals import TOTALS_FORMAT, PastTotals, TotalsBetween, sample_while_folding
@@ -332,7 +332,10 @@ class FoldedLog:
 
     def _fold_from_snapshot(self, position: int, progress: Callable[[int], None] | None = None) -> State:
         """Fold a new State from the last snapshot up to `position`. A long fold saves another snapshot."""
-        state = self._load_snapshot_up_to(position)
+        # The start of a pruned log is completed from manifests. A damaged one may be replaced by `position`.
+        damaged_manifests: dict[int, DamagedEvent] = {}
+        with skipping_damage(), keeping_skips_in(damaged_manifests):
+            state = self._load_snapshot_up_to(position)
         if state.position > position:
             raise before_log_start_error(position, state.position)
         self.on_state_loaded(state)
@@ -347,7 +350,11 @@ class FoldedLog:
             self.save_snapshot(state)
             with self.saving_caches():
                 self.past_totals.save_samples(counted)
-        return fold(state, self.read_events(state.position, position))
+        state = fold(state, self.read_events(state.position, position))
+        for manifest, damage in damaged_manifests.items():
+            if manifest in state.needed_positions():
+                skip_or_raise(damage)
+        return state
 
     def _load_snapshot_up_to(self, position: int) -> State:
         """The State of the newest usable snapshot up to `position`, or the State before the first event."""

@@ -15,7 +15,7 @@ from ganger.exporting.retention import prune
 from ganger.exporting.validate_log import validate_log
 from ganger.replay.replay import ArchivedLog
 from ganger.store.damage import mark_suspected_damage
-from ganger.store.errors import MarkedAsDamaged
+from ganger.store.errors import DamageFound, MarkedAsDamaged
 from ganger.store.files.archive import export_log
 from ganger.store.repair import verify_and_update_mark
 from ganger.store.tables import events, snapshots, streams
@@ -120,6 +120,8 @@ def positions_with_present_facts(twin, until):
 @given(before=STEPS, how=st.sampled_from(sorted(DAMAGE)), which=NUMBERS, after=STEPS)
 @example(before=[], how="quantity", which=0, after=[("lose_snapshots", 0), ("restart", 0), ("gang", 2)])
 @example(before=[], how="torn", which=4, after=[("verify", 0), ("gang", 0), ("prune", 0), ("restart", 0)])
+@example(before=[("node", 0), ("node", 0), ("prune", 0)], how="hash", which=0, after=[("node", 0)])
+@example(before=[("prune", 0)], how="hash", which=0, after=[("node", 0), ("prune", 0), ("restart", 0)])
 def test_scheduler_decides_as_its_twin_or_stops(store, monkeypatch, tmp_path, before, how, which, after):
     monkeypatch.setattr("ganger.worker.folded_log.SNAPSHOT_EVERY", 6)
     damaged, twin = Scheduler(store), Scheduler(store)
@@ -158,3 +160,13 @@ def test_scheduler_decides_as_its_twin_or_stops(store, monkeypatch, tmp_path, be
         export_log(log, exported := io.BytesIO())
         (tmp_path / "log.jsonl").write_bytes(exported.getvalue())
         validate_log(ArchivedLog(tmp_path / "log.jsonl"))
+
+
+def test_no_scheduler_starts_a_pruned_log_without_the_present_manifest_of_a_node(sqlite_store):
+    scheduler = Scheduler(sqlite_store)
+    scheduler.step("node", 0)
+    scheduler.step("prune", 0)
+    scheduler.damage("hash", 0)
+    scheduler.lose_snapshots(0)
+    with pytest.raises(DamageFound, match="its present state may be affected"):
+        scheduler.restart(0)
