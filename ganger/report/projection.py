@@ -182,7 +182,8 @@ def sum_jobs_at_times(
     sums = JobSums(times)
 
     def add_finished_jobs(blocks: Sequence[JobBlock], read: ReadBlock) -> list[JobRow]:
-        end = cluster.log.head().at
+        # Not just the head: in a busy log, that has passed the chart's last time, which is never round.
+        end = min(max((block.last_us for block in blocks), default=0), cluster.log.head().at)
         memory = _FOLDS[cluster]
         stored = RoundTimeSums() if memory.fold is None else memory.fold.results.sums
         past_times = tuple(time for time in times if time < end)

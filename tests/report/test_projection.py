@@ -25,7 +25,7 @@ from ganger.questions.observing import open_saved_or_running_cluster
 from ganger.questions.settings import ObservedCluster
 from ganger.report import cache_fold, caches, projection
 from ganger.report.cache_fold import report_cache_of
-from ganger.report.finished_jobs import Series, jobs_with_longest_waits
+from ganger.report.finished_jobs import JobSums, Series, jobs_with_longest_waits
 from ganger.report.projection import build_projection, sum_jobs_at_times
 from ganger.report.report import build_report
 from ganger.report.tracker import JobTracker
@@ -366,6 +366,23 @@ def test_the_first_chart_of_a_whole_log_reads_no_block(sqlite_store, batches, mo
         assert sums.at_times(Series.JOBS_STARTED) == [
             sum((job.started or at + 1) <= at < (job.ended or at + 1) for job in jobs) for at in times
         ]
+
+
+def test_a_chart_reads_no_block_although_an_event_came_after_its_last_time(
+    sqlite_store, batches, monkeypatch
+):
+    log = filled_log(sqlite_store, batches)
+    cluster = open_cluster(log)
+    window = window_from_log_start_to_now(cluster)
+    times = [window.begin, window.end + 7]
+    expected = JobSums(times)
+    expected.add_jobs(build_projection(cluster).jobs)
+    draft = encode_event_for_append(cluster.state.config, actor="a")
+    log.append_all([EventBatch(drafts=[draft], at=window.end + SECOND)])
+    assert load_cache(log).blocks
+    monkeypatch.delattr(ReportCache, "read_block")
+    _, sums = sum_jobs_at_times(open_cluster(log), times)
+    assert list(map(sums.at_times, Series)) == list(map(expected.at_times, Series))
 
 
 def test_the_first_point_of_a_chart_is_cached_although_its_time_is_not_round(
