@@ -7,6 +7,7 @@ import pytest
 
 from ganger.audit.all_periods.pages import PeriodFilter, list_periods
 from ganger.audit.all_periods.shared_list import SharedPeriodList
+from ganger.audit.periods import waits
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.times import SECOND
 from ganger.exporting import log_window
@@ -127,8 +128,9 @@ def may_have_lost_pods(job, cut):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(2, 2 + rounds(1, full=30)))
-def test_the_jobs_of_a_recorded_week_keep_their_steps_or_call_them_unknown(tmp_path, seed):
+@pytest.mark.parametrize("seed", rounds([2], ci=[2, 18], full=range(2, 32)))
+def test_the_jobs_of_a_recorded_week_keep_their_steps_or_call_them_unknown(tmp_path, monkeypatch, seed):
+    monkeypatch.setattr(waits, "MAX_EXAMINATIONS", 1000)  # a wait that a prune shortens reaches it later
     with closing(open_new_store(tmp_path / "week.db")) as store:
         *_, truth = Week(store, Random(seed)).play()
         cluster = Cluster.open(store, "default", clock=VirtualClock(truth.now * SECOND))

@@ -65,7 +65,9 @@ class Sweep:
         assert self._loaded is not None
         state, occupancy = self._loaded
         end = self._peek(state, until).at + BURST_US
-        while state.position < until and self._peek(state, until).at <= end:
+        while state.position < until and (at := self._peek(state, until).at) <= end:
+            if at > state.at:  # or the time of a change would depend on where other waits stop the sweep
+                occupancy.mark()
             follow(self._fold_next(state, occupancy, until))
         occupancy.mark()
 
