@@ -121,14 +121,15 @@ def test_a_gang_whose_finished_pods_were_deleted_before_the_cut_keeps_its_succes
 
 
 def may_have_lost_pods(job, cut):
-    """A job whose Pods come late leaves the same pruned log as one that had other Pods before them."""
+    """A job that was stopped, or whose Pods came late, looks after a prune like one that has lost Pods."""
     older = [pod for pod in job.pods if pod.created < cut]
     has_lost_pods = any(pod.down < cut and not pod.has_succeeded for pod in older)
-    return has_lost_pods or not older or any(pod.created > job.created + 2 for pod in older)
+    has_late_pods = not older or any(pod.created > job.created + 2 for pod in older)
+    return has_lost_pods or has_late_pods or any(stop.at < cut for stop in job.stops)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", rounds([2], ci=[2, 18], full=range(2, 32)))
+@pytest.mark.parametrize("seed", rounds([2], ci=[2, 18, 21], full=range(2, 32)))
 def test_the_jobs_of_a_recorded_week_keep_their_steps_or_call_them_unknown(tmp_path, monkeypatch, seed):
     monkeypatch.setattr(waits, "MAX_EXAMINATIONS", 1000)  # a wait that a prune shortens reaches it later
     with closing(open_new_store(tmp_path / "week.db")) as store:

@@ -105,6 +105,7 @@ def assert_is_headline(cause, answer):
 @settings(max_examples=rounds(2, full=30), phases=[Phase.explicit, Phase.generate])  # seeds do not shrink
 @given(seed=st.integers(0))
 @example(seed=483002)  # first all nodes are cordoned, then only some
+@example(seed=172)  # between two attempts, the room is free for a gang that is ahead
 @example(seed=2164044)  # a cordon is lifted and set again between two attempts
 def test_causes_agree_with_why_in_all_pages_and_counts(new_log, is_pruned, seed):
     random = Random(seed)
@@ -158,11 +159,13 @@ def waits_in(cluster, items):
         ends = sum(each.type in ("PodBound", "PodDeleted") for each in earlier)
         return item.gang, ends, item.cause.code, item.cause.outlook
 
+    def cause_at(gang, position):
+        answer = why_at(cluster, gang, position)
+        return answer.findings[0].code, answer.outlook, bool(answer.findings[0].shortage)
+
     def has_other_cause_between(earlier, later):
         positions = (each for each in after_node_changes if earlier.position < each < later.position)
-        answers = (why_at(cluster, later.gang, each) for each in positions)
-        cause = later.cause.code, later.cause.outlook
-        return any((each.findings[0].code, each.outlook) != cause for each in answers)
+        return any(cause_at(later.gang, each) != cause_at(later.gang, later.position) for each in positions)
 
     for _, (first, *others) in groupby(sorted(items, key=lambda item: item.gang), key_of):
         wait = [first]

@@ -1,7 +1,7 @@
 """Notices when the Pods change that stay on their nodes. They decide whether waiting helps other jobs.
 
-A Pod *stays* if it does not end by itself, if its containers are in trouble, or if its gang is below its
-minimum. All other Pods come and go without changing the outlook of any job.
+A Pod *stays* if it does not end by itself, if its containers are in trouble, if its node is lost, or if its
+gang is below its minimum. All other Pods come and go without changing the outlook of any job.
 """
 
 from bisect import bisect
@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 from ganger.domain import events as ev
 from ganger.domain.kube.kinds import POD
 from ganger.domain.objects import Pod
+from ganger.domain.state.gpu.stuck_pods import is_node_unreachable
 from ganger.domain.state.pod_ends import will_end
 from ganger.domain.state.state import State
 from ganger.history.times.moments import Moment
@@ -50,10 +51,14 @@ class Occupancy:
 
     def expect(self, event: ev.Event) -> None:
         """Note an event before the State gets it."""
+        if isinstance(event.payload, ev.NodeAdded | ev.NodeUpdated | ev.NodeDeleted):
+            self._stays.clear()  # the node may be lost, or back
         gang = _gang_of(self._state, event.payload)
         if gang is not None and gang not in self._open:
-            before = self._stays[gang] if gang in self._stays else _stay_of(self._state, gang)
-            self._open[gang] = _Touch(event.position, event.at, gang, before)
+            self._open[gang] = _Touch(event.position, event.at, gang, self._known_stay_of(gang))
+
+    def _known_stay_of(self, gang: str) -> _Stay:
+        return self._stays[gang] if gang in self._stays else _stay_of(self._state, gang)
 
     def mark(self) -> None:
         for gang, touch in self._open.items():
@@ -70,7 +75,7 @@ class Occupancy:
         """Yield when and on which nodes each stay began to differ from that at `mark`, the oldest first."""
         seen = set()
         for touch in self.changes[bisect(self.changes, mark, key=attrgetter("position")) :]:
-            stay = self._stays[touch.gang]
+            stay = self._known_stay_of(touch.gang)
             if touch.gang not in seen and stay != touch.before:
                 yield Moment(touch.position, touch.at), touch.before.nodes | stay.nodes
             seen.add(touch.gang)
@@ -114,7 +119,13 @@ def _stay_of(state: State, gang: str) -> _Stay:
 def _stays(state: State, pod: Pod) -> bool:
     if not will_end(state, pod, lambda kind: readers_in(state)[kind].ends):
         return True
-    return stored_trouble_status(state, pod) is not None
+    return stored_trouble_status(state, pod) is not None or _is_node_lost(state, str(pod.node))
+
+
+def _is_node_lost(state: State, node: str) -> bool:
+    """A record without any node cannot show that one is gone."""
+    is_gone = bool(state.node_records) and node not in state.node_records
+    return state.observed is not None and (is_gone or is_node_unreachable(state, node))
 
 
 def _stay_on(pods: list[Pod], lack: Hashable) -> _Stay:
