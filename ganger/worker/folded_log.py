@@ -332,7 +332,8 @@ class FoldedLog:
 
     def _fold_from_snapshot(self, position: int, progress: Callable[[int], None] | None = None) -> State:
         """Fold a new State from the last snapshot up to `position`. A long fold saves another snapshot."""
-        # The start of a pruned log is completed from manifests. A damaged one may be replaced by `position`.
+        # The start of a pruned log is completed from manifests. A damaged one does no harm once a later
+        # event has replaced it. Until then the State may lack facts, so it is not saved on the way.
         damaged_manifests: dict[int, DamagedEvent] = {}
         with skipping_damage(), keeping_skips_in(damaged_manifests):
             state = self._load_snapshot_up_to(position)
@@ -340,7 +341,7 @@ class FoldedLog:
             raise before_log_start_error(position, state.position)
         self.on_state_loaded(state)
         waypoint = position - position % WAYPOINT_EVERY
-        if waypoint - state.position >= WAYPOINT_EVERY:
+        if waypoint - state.position >= WAYPOINT_EVERY and not damaged_manifests:
             counted: list[TotalsBetween] = []
             events = sample_while_folding(state, self.read_events(state.position, waypoint), counted)
             while state.position + WAYPOINT_EVERY < waypoint and progress is not None:

@@ -15,7 +15,7 @@ from ganger.exporting.retention import prune
 from ganger.exporting.validate_log import validate_log
 from ganger.replay.replay import ArchivedLog
 from ganger.store.damage import mark_suspected_damage
-from ganger.store.errors import DamageFound, MarkedAsDamaged
+from ganger.store.errors import DamagedEvent, DamageFound, MarkedAsDamaged
 from ganger.store.files.archive import export_log
 from ganger.store.repair import verify_and_update_mark
 from ganger.store.tables import events, snapshots, streams
@@ -162,11 +162,29 @@ def test_scheduler_decides_as_its_twin_or_stops(store, monkeypatch, tmp_path, be
         validate_log(ArchivedLog(tmp_path / "log.jsonl"))
 
 
-def test_no_scheduler_starts_a_pruned_log_without_the_present_manifest_of_a_node(sqlite_store):
-    scheduler = Scheduler(sqlite_store)
-    scheduler.step("node", 0)
-    scheduler.step("prune", 0)
-    scheduler.damage("hash", 0)
+def pruned_with_damaged_node(store, *later_nodes):
+    """The log begins with three nodes, and has no snapshot. The first manifest of `n0` is damaged."""
+    scheduler = Scheduler(store)
+    for number in range(3):
+        scheduler.step("node", number)
+    scheduler.prune(0)
+    for number in later_nodes:
+        scheduler.step("node", number)
+    assert scheduler.damage("hash", 0) < scheduler.cluster.log.position_before_start()
     scheduler.lose_snapshots(0)
+    return scheduler
+
+
+def test_no_state_is_saved_that_lacks_a_damaged_manifest_of_a_pruned_log(sqlite_store, monkeypatch):
+    monkeypatch.setattr("ganger.worker.folded_log.WAYPOINT_EVERY", 2)
+    scheduler = pruned_with_damaged_node(sqlite_store, 4, 5, 7, 8, 3)
+    for _ in range(2):
+        with pytest.raises(DamagedEvent, match="position 1:"):
+            scheduler.cluster.state_at(scheduler.cluster.position - 1)
+    scheduler.restart(0)
+
+
+def test_no_scheduler_starts_a_pruned_log_without_the_present_manifest_of_a_node(sqlite_store):
+    scheduler = pruned_with_damaged_node(sqlite_store)
     with pytest.raises(DamageFound, match="its present state may be affected"):
         scheduler.restart(0)

@@ -66,7 +66,9 @@ class Sweep:
         state, occupancy = self._loaded
         end = self._peek(state, until).at + BURST_US
         while state.position < until and (at := self._peek(state, until).at) <= end:
-            if at > state.at:  # or the time of a change would depend on where other waits stop the sweep
+            # Where the sweep stops depends on the other waits, but the second of a change must not.
+            # A mark at each event would make the cost grow with the square of a gang's size.
+            if at // SECOND > state.at // SECOND:
                 occupancy.mark()
             follow(self._fold_next(state, occupancy, until))
         occupancy.mark()
