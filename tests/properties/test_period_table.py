@@ -19,7 +19,7 @@ from ganger.store import period_table
 from ganger.store.engine import open_store
 from ganger.store.errors import StoreFull
 from ganger.store.period_table import PeriodTable, TableTaken
-from ganger.testing.manifests import composite, group_with_pods, node
+from ganger.testing.manifests import composite, group_with_pods, node, pod
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster_view import ClusterView
 from support.paths import DATA
@@ -135,13 +135,16 @@ def test_table_that_goes_on_equals_a_new_list(tmp_path, monkeypatch, starts, kin
         world = kind(store, policy)
         keeper = Keeper(world, Random(seed), monkeypatch, [Keeper.interrupt])
         play(world, Random(seed), steps=10)
+        world.apply(pod("late", gpu=8))  # the random steps may all have been about nodes
+        world.wait(600)
+        world.apply(node("later"))
         keeper.update()
 
         assert count_rows(world.cluster) > 4
         assert len(starts) == 1
 
 
-@pytest.mark.parametrize("seed", range(rounds(1, ci=2, full=100)))
+@pytest.mark.parametrize("seed", rounds([0], ci=[0, 1, 43], full=range(100)))  # 43 prunes a preemption
 @each_world
 @pytest.mark.slow(one_in=2)
 @pytest.mark.usefixtures("small_steps")

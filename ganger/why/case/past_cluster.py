@@ -120,7 +120,7 @@ def _read_recorded_attempt(cluster: ClusterView | EventPrefetcher, position: int
 
 
 def read_attempt_if_intact(cluster: ClusterView | EventPrefetcher, position: int) -> RecordedAttempt | None:
-    """Read an attempt; None if it is damaged, or was pruned for that reason."""
+    """Read an attempt; None if it is damaged, or was pruned."""
     with dropped_at_damage(), suppress(Expired):
         return _read_recorded_attempt(cluster, position)
     return None
@@ -205,10 +205,8 @@ class PastCluster:
             or self._find_newest_event(NODE_ASSIGNMENT_TYPES, subject, after=stored.position)
         ):
             return None
-        with left_out_if_unreadable():
-            attempt = _read_recorded_attempt(self.cluster, decode_line(stored.line).batch)
-            return Evicted(stored.position, event, attempt)
-        return None
+        attempt = read_attempt_if_intact(self.cluster, decode_line(stored.line).batch)
+        return None if attempt is None else Evicted(stored.position, event, attempt)
 
     def _runs_below_minimum(self, record: Pod | Group) -> bool:
         """Return True for a PodGroup with running members, but fewer than its minimum."""
