@@ -372,6 +372,8 @@ class _Sweep:
             return Activity.STARTS
         if running < active or demand.is_held or not has_started:
             return Activity.LACKS_NODES
+        if not active and demand.has_controller and demand.wanted:  # its successes were not enough
+            return Activity.LACKS_PODS
         return Activity.LACKS_PODS if self._most_done and not has_nodes else Activity.IDLE
 
     @property
