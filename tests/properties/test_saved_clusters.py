@@ -55,7 +55,8 @@ def clusters_for_all_commands():
     """The mark `slow` cannot choose them: it counts positions, and pytest sorts the cases by cluster."""
     troubled = (name for name in saved_names() if any(each in name for each in LATE_TROUBLES))
     names = list(dict.fromkeys([*troubled, *saved_names()[:: rounds(36, full=1)]]))
-    return sorted({*names[::11], *names[:: rounds(11, ci=5, full=1)]})
+    failed_after_a_success = "kubelet/cases.json.gz:gang-admission-error"
+    return sorted({failed_after_a_success, *names[::11], *names[:: rounds(11, ci=5, full=1)]})
 
 
 @pytest.mark.parametrize("name", clusters_for_all_commands(), scope="module")
