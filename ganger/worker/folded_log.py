@@ -352,9 +352,9 @@ class FoldedLog:
             with self.saving_caches():
                 self.past_totals.save_samples(counted)
         state = fold(state, self.read_events(state.position, position))
-        for manifest, damage in damaged_manifests.items():
-            if manifest in state.needed_positions():
-                skip_or_raise(damage)
+        if damaged_manifests:
+            for manifest in sorted(damaged_manifests.keys() & state.needed_positions()):
+                skip_or_raise(damaged_manifests[manifest])
         return state
 
     def _load_snapshot_up_to(self, position: int) -> State:
