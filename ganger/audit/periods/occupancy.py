@@ -119,13 +119,13 @@ def _stay_of(state: State, gang: str) -> _Stay:
 def _stays(state: State, pod: Pod) -> bool:
     if not will_end(state, pod, lambda kind: readers_in(state)[kind].ends):
         return True
-    return stored_trouble_status(state, pod) is not None or _is_node_lost(state, str(pod.node))
+    return stored_trouble_status(state, pod) is not None or _may_be_lost(state, str(pod.node))
 
 
-def _is_node_lost(state: State, node: str) -> bool:
-    """A record without any node cannot show that one is gone."""
-    is_gone = bool(state.node_records) and node not in state.node_records
-    return state.observed is not None and (is_gone or is_node_unreachable(state, node))
+def _may_be_lost(state: State, node: str) -> bool:
+    """Only the log tells a deleted node from one that was never read. The examination then reads it."""
+    is_missing = bool(state.node_records) and node not in state.node_records
+    return state.observed is not None and (is_missing or is_node_unreachable(state, node))
 
 
 def _stay_on(pods: list[Pod], lack: Hashable) -> _Stay:
