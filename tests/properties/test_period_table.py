@@ -135,7 +135,8 @@ def test_table_that_goes_on_equals_a_new_list(tmp_path, monkeypatch, starts, kin
         world = kind(store, policy)
         keeper = Keeper(world, Random(seed), monkeypatch, [Keeper.interrupt])
         play(world, Random(seed), steps=10)
-        world.apply(pod("late", gpu=8))  # the random steps may all have been about nodes
+        # The random steps may all have been about nodes.
+        world.apply(*(pod(f"late-{index}", gpu=8) for index in range(5)))
         world.wait(600)
         world.apply(node("later"))
         keeper.update()

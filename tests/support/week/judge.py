@@ -419,11 +419,19 @@ def _check_wait_columns(job, row, now):
     true = job.wait_columns(now)
     yield "seconds waited", expected(_first_wait(job, now), job.lag), row["waitSeconds"]["max"]
     if not job.has_hidden_stop:
-        waited = expected(true["afterStops"], job.lag * len(job.stops))
+        after_stops = true["afterStops"] + (_waits_of_partial_service(job, now) if row["atLeast"] else 0)
+        waited = expected(after_stops, job.lag * (len(job.stops) + len(job.resumptions)))
         yield "seconds waited after stops", waited, row["waitAfterStopsHours"] * HOUR
     if not row["atLeast"]:
         for column, hours in row["waitHours"].items():
             yield f"seconds in a column ({column})", near(true[column], job.lag), hours * HOUR
+
+
+def _waits_of_partial_service(job, now):
+    """Return the wait from a stop to the first start. A pruned log cannot show that no start came before."""
+    if job.kind not in ("Deployment", "StatefulSet"):
+        return 0
+    return max(min(job.started, now) - min((each.at for each in job.stops), default=now), 0)
 
 
 def _gpu_lag(job):
