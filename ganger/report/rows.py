@@ -159,9 +159,14 @@ class JobRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     @property
     def waits_after_stops(self) -> list[tuple[int, int | None]]:
-        """Return the waits after the first start. A few follow no stop, but a resumption, for example."""
-        started = LATEST if self.started is None else self.started
-        return [(max(since, started), until) for since, until in self.waits() if (until or LATEST) > started]
+        """Return the waits after the first start. A few follow no stop, but a resumption, for example.
+
+        What looks like a wait in a `missing_past` may have been the run of a Pod that is gone.
+        """
+        first = LATEST if self.started is None else self.started
+        if self.missing_past is not None:
+            first = max(first, self.missing_past.until)
+        return [(max(since, first), until) for since, until in self.waits() if (until or LATEST) > first]
 
     def known_wait(self, now: int) -> WaitDurations:
         """Return the waits before the first start. With a `missing_past`, they are lower bounds."""

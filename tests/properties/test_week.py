@@ -6,9 +6,15 @@ from random import Random
 
 import pytest
 
-from ganger.domain.kube.times import LATEST
+from ganger.domain.kube.times import LATEST, SECOND
+from ganger.exporting.retention import prune
+from ganger.store.engine import open_store
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.cluster import Cluster
 from support.commands.cli_world import Ganger
+from support.stopped_jobs import disruptions
 from support.stopped_jobs.cluster import timestamp
+from support.stores.caching import copy_without_caches
 from support.stores.empty_store import open_new_store
 from support.suite.rounds import rounds
 from support.week.answers import Answers
@@ -91,6 +97,31 @@ def test_plan_runs_the_load_of_a_week(tmp_path, capsys, monkeypatch, seed):
     assert min(run["jobs"] for run in json.loads(result.out)["runs"]) >= sum(
         not each.is_too_large for each in truth.jobs
     )
+
+
+def test_a_report_counts_no_wait_in_place_of_a_pod_that_was_pruned(tmp_path):
+    with closing(open_new_store(tmp_path / "week.db")) as store:
+        cluster = Week(store, Random(0)).cluster
+        job = Job(cluster, "train", 1)
+        settle(cluster, [job], pull_times=[2])
+        for cause in ("evictedByKubelet", "evicted"):  # only the first leaves its Pod's object
+            cluster.wait(3600)
+            job.note_stop(cause, job.bound_pods)
+            disruptions.DISRUPTIONS[cause](cluster, job.bound_pods[0])
+            job.recover()
+            settle(cluster, [job], pull_times=[2])
+        cluster.wait(3600)
+        cluster.record_until_now()
+        log = Cluster.open(store, "default", clock=VirtualClock(cluster.now * SECOND))
+        prune(log, log.position)
+        copy_without_caches(store, tmp_path / "pruned.db")
+    with (
+        closing(open_store(tmp_path / "pruned.db", create=False)) as store,
+        closing(Answers(store, cluster.now)) as answers,
+    ):
+        (row,) = (each for each in answers.get("report", by="job")["groups"] if each["name"] == "train")
+    assert row["atLeast"]
+    assert row["waitAfterStopsHours"] * 3600 <= job.truth.wait_columns(cluster.now)["afterStops"] < 600
 
 
 def test_a_group_of_a_job_is_no_job_of_its_own_if_the_list_begins_in_its_life(tmp_path):
