@@ -20,8 +20,8 @@ def prepare_snapshots(log: LogReader, progress: Callable[[int, int], None]) -> i
     Raises DamageFound, since a start trusts the snapshots.
     """
     newest = load_snapshot_to_continue(log.store, log.stream)
-    state = first_state(log) if newest is None else decode_state(newest.body)
     with remember_damage(log), closing(log.store.open_writable_twin()) as writable:
+        state = first_state(log) if newest is None else decode_state(newest.body)
         while state.position < (head := log.head().position):
             until = min(state.position + OLD_SPACING, head)
             with log.consistent_view() as now:

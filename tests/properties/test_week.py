@@ -104,7 +104,7 @@ def test_a_report_counts_no_wait_in_place_of_a_pod_that_was_pruned(tmp_path):
         cluster = Week(store, Random(0)).cluster
         job = Job(cluster, "train", 1)
         settle(cluster, [job], pull_times=[2])
-        for cause in ("evictedByKubelet", "evicted"):  # only the first leaves its Pod's object
+        for cause in ("evictedByKubelet", "evicted", "evicted"):  # only the first leaves its Pod's object
             cluster.wait(3600)
             job.note_stop(cause, job.bound_pods)
             disruptions.DISRUPTIONS[cause](cluster, job.bound_pods[0])
@@ -113,7 +113,7 @@ def test_a_report_counts_no_wait_in_place_of_a_pod_that_was_pruned(tmp_path):
         cluster.wait(3600)
         cluster.record_until_now()
         log = Cluster.open(store, "default", clock=VirtualClock(cluster.now * SECOND))
-        prune(log, log.position)
+        prune(log, log.log.position_at(int((job.truth.stops[-1].at - 60) * SECOND)))
         copy_without_caches(store, tmp_path / "pruned.db")
     with (
         closing(open_store(tmp_path / "pruned.db", create=False)) as store,
@@ -121,7 +121,8 @@ def test_a_report_counts_no_wait_in_place_of_a_pod_that_was_pruned(tmp_path):
     ):
         (row,) = (each for each in answers.get("report", by="job")["groups"] if each["name"] == "train")
     assert row["atLeast"]
-    assert row["waitAfterStopsHours"] * 3600 <= job.truth.wait_columns(cluster.now)["afterStops"] < 600
+    since, until = job.truth.spans_of("waiting")[-1]
+    assert round(row["waitAfterStopsHours"] * 3600) == until - since > 0
 
 
 def test_a_group_of_a_job_is_no_job_of_its_own_if_the_list_begins_in_its_life(tmp_path):

@@ -54,6 +54,17 @@ def test_runs(pods, demands, runs):
     assert [run[:2] for run in job_life(pods, demands, stops, created=0).runs()] == expected
 
 
+@pytest.mark.parametrize(
+    ("pods", "waited"),
+    [([], 0), ([pod("a", 0, 1, 5, has_succeeded=True), pod("b", 0, 1, 9, phase="Failed")], 51)],
+    ids=["its Pods were never seen", "its last Pod has failed"],
+)
+def test_a_job_lacks_pods_only_if_it_was_seen_to_lose_them(pods, waited):
+    life = job_life(pods, [wants(2), wants(1, since=5)], created=0, ran=MINUTE)
+    later_waits = (each for each in life.periods if each.is_wait and each.since >= life.started)
+    assert length_of(later_waits, 60 * MINUTE) == waited * MINUTE
+
+
 def test_a_run_ends_at_its_stop_and_a_suspension_ends_the_wait():
     stop = Stop(at=10 * MINUTE, cause=StopCause.NODE_LOST, ended_uids=("a",))
     demands = [wants(1), wants(1, since=20, is_held=True, is_paused=True), wants(1, since=50)]

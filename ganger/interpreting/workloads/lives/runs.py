@@ -372,9 +372,9 @@ class _Sweep:
             return Activity.STARTS
         if running < active or demand.is_held or not has_started:
             return Activity.LACKS_NODES
-        if not active and demand.has_controller and demand.wanted:  # its successes were not enough
-            return Activity.LACKS_PODS
-        return Activity.LACKS_PODS if self._most_done and not has_nodes else Activity.IDLE
+        wants_further_pods = not active and demand.has_controller and demand.wanted > 0
+        lacks_pods = wants_further_pods or not has_nodes
+        return Activity.LACKS_PODS if self._most_done and lacks_pods else Activity.IDLE
 
     @property
     def _demand(self) -> DatedDemand:
