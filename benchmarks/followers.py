@@ -56,7 +56,9 @@ def _measure_load(harness: Harness, followers: int) -> Measured:
 @contextmanager
 def _following(server: Server, followers: int) -> Iterator[None]:
     """Follow the jobs that begin from now on. Each follower must get items, and keep its connection."""
-    address, cursor = server.client.base_url, server.get(f"{_ROUTE}?since=0s&limit=10000")["cursor"]
+    # The first page examines each waiting gang, which takes longer than a test may wait.
+    first_page = server.client.get(f"{_ROUTE}?since=0s&limit=10000", timeout=None).raise_for_status()
+    address, cursor = server.client.base_url, first_page.json()["cursor"]
     connections = [HTTPConnection(address.host, address.port) for _ in range(followers)]
     for connection in connections:
         connection.request("GET", _ROUTE, headers={"Accept": "text/event-stream", "Last-Event-ID": cursor})
