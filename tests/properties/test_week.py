@@ -6,11 +6,8 @@ from random import Random
 
 import pytest
 
-from ganger.domain.kube.times import LATEST, SECOND
-from ganger.exporting.retention import prune
+from ganger.domain.kube.times import LATEST
 from ganger.store.engine import open_store
-from ganger.worker.clocks import VirtualClock
-from ganger.worker.cluster import Cluster
 from support.commands.cli_world import Ganger
 from support.stopped_jobs import disruptions
 from support.stopped_jobs.cluster import timestamp
@@ -21,7 +18,7 @@ from support.week.answers import Answers
 from support.week.cluster import NODE_COUNT
 from support.week.jobs import Job, LabelledGang, QueuedJob
 from support.week.judge import COMMANDS
-from support.week.run import ALL_COMMANDS, judge_store, judge_week
+from support.week.run import ALL_COMMANDS, judge_store, judge_week, prune_at
 from support.week.scheduling import settle
 from support.week.script import Week
 from support.week.truth import Truth
@@ -112,8 +109,7 @@ def test_a_report_counts_no_wait_in_place_of_a_pod_that_was_pruned(tmp_path):
             settle(cluster, [job], pull_times=[2])
         cluster.wait(3600)
         cluster.record_until_now()
-        log = Cluster.open(store, "default", clock=VirtualClock(cluster.now * SECOND))
-        prune(log, log.log.position_at(int((job.truth.stops[-1].at - 60) * SECOND)))
+        prune_at(store, job.truth.stops[-1].at - 60, cluster.now)
         copy_without_caches(store, tmp_path / "pruned.db")
     with (
         closing(open_store(tmp_path / "pruned.db", create=False)) as store,

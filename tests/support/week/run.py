@@ -81,7 +81,7 @@ def _questions(seed, store, folder):
     yield *second, truth, {"changes"}, {"since": truth.began}
 
     cut = random.choice(truth.quiet_times[:-1])
-    _prune(store, cut, truth.now)
+    prune_at(store, cut, truth.now)
     copy = folder / "pruned.db"
     copy_without_caches(store, copy)
     name, window = f"pruned at {timestamp(cut)}", {"since": cut, "cut": cut}
@@ -105,10 +105,10 @@ def _questions_on_operations(seed, store, folder):
     yield *stores[seed % 2], truth, {"changes"}, {"since": truth.began, "later": later}
     name, other = stores[1 - seed % 2]
     yield f"{name} since {timestamp(since)}", other, later, {"changes", "refusals"}, {"since": since}
-    _prune(store, cut, later.now)
+    prune_at(store, cut, later.now)
     yield f"pruned at {timestamp(cut)}", path, truth, {"changes"}, {"since": cut, "cut": cut, "later": later}
 
 
-def _prune(store, cut, now):
+def prune_at(store, cut, now):
     cluster = Cluster.open(store, "default", clock=VirtualClock(now * SECOND))
     prune(cluster, cluster.log.position_at(cut * SECOND))
